@@ -253,8 +253,8 @@ whereis_name({Registry, Key} = Name) ->
         {undefined, {supervisor, _, _}} when is_pid(Holder) ->
             ok = holt_registry_plugin:observe({found_by_supervisor, Registry, Key}),
             case holt_nif:whereis(Registry, Key) of
-                {invalid, Stopped} -> ?BADARG(Stopped, [Name]);
-                Current -> Current
+                Holder -> Holder;
+                _Changed -> whereis_name(Name)
             end;
         {undefined, _} ->
             Holder;

@@ -57,6 +57,7 @@ defmodule Holt.PreviousReleaseTest do
     end)
   end
 
+  @tag :extended
   test "children that save when they stop lose nothing on one node, forward and back" do
     Rollout.run(1, [@old, [], @old], &assert_release/2)
   end

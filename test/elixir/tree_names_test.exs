@@ -39,6 +39,8 @@ defmodule Holt.TreeNamesTest do
   end
 
   for how <- [:via, :claim] do
+    if how == :via, do: @tag(:extended)
+
     test "a worker waits for that of a losing tree (#{how})", %{nodes: [a, b] = nodes} do
       replicas(nodes, :suspend)
       Lab.set(a, :hold, [:stop])
@@ -52,6 +54,7 @@ defmodule Holt.TreeNamesTest do
       assert {^room, _} = await_whole(nodes)
     end
 
+    @tag :extended
     test "a restarted tree waits for its former worker (#{how})", %{nodes: [a, _] = nodes} do
       Lab.set(a, :hold, [:stop])
       {:ok, room} = on(a, :start_child, [{Trees, unquote(how)}])
@@ -70,6 +73,7 @@ defmodule Holt.TreeNamesTest do
     assert {^moved, _} = await_whole(nodes)
   end
 
+  @tag :extended
   test "a worker gives way to a holder that stays", %{nodes: [a, b]} do
     # The holder was started inside a child that has ended, but without a link.
     {:ok, child} = on(a, :start_child, [{Lab.Worker, []}])
@@ -84,6 +88,7 @@ defmodule Holt.TreeNamesTest do
     Lab.await(fn -> verdicts.() == [false] || verdicts.() end)
   end
 
+  @tag :extended
   test "a duplicate leaves the name to its original during a move", %{nodes: [a, b] = nodes} do
     spec = %{id: 1, start: {Lab.Named, :start_via, [1]}}
     replicas(nodes, :suspend)
@@ -150,7 +155,10 @@ defmodule Holt.TreeNamesTest do
   defp trace_returns(node, {module, _, _} = function) do
     book = Lab.book(node)
     Test.call(node, Code, :ensure_loaded!, [module])
-    1 = Test.call(node, :erlang, :trace_pattern, [function, [{:_, [], [{:return_trace}]}], [:local]])
+
+    1 =
+      Test.call(node, :erlang, :trace_pattern, [function, [{:_, [], [{:return_trace}]}], [:local]])
+
     Test.call(node, :erlang, :trace, [:new_processes, true, [:call, tracer: book]])
     fn -> for {:trace, _, :return_from, ^function, result} <- Lab.notes(book), do: result end
   end
@@ -165,4 +173,34 @@ defmodule Holt.TreeNamesTest do
 
   defp on(node, function, arguments),
     do: Test.call(node, Holt.DynamicSupervisor, function, [Lab.Dynamic | arguments])
+end
+
+defmodule Holt.TreeNamesTest.Race do
+  @moduledoc "The same conflicts in the order that chance gives them, between three copies."
+  use ExUnit.Case
+  alias Holt.Test
+  alias Lab.Trees
+
+  @tag :extended
+  @tag timeout: 240_000
+  test "trees that three nodes start at once each keep their worker" do
+    children = [
+      Holt.Registry.child_spec(name: Lab.Names),
+      Holt.DynamicSupervisor.child_spec(name: Lab.Dynamic, distribution: :local)
+    ]
+
+    nodes = Lab.ready(Lab.cluster(3, children: children).nodes, [Lab.Names, Lab.Dynamic])
+    for node <- nodes, do: Test.call(node, :logger, :set_primary_config, [:level, :none])
+    numbers = Enum.to_list(1..1000)
+
+    for batch <- Enum.chunk_every(numbers, 100) do
+      arguments = for number <- batch, do: [Lab.Dynamic, Trees.numbered(number)]
+      start = &Task.async(Lab, :all, [&1, {Holt.DynamicSupervisor, :start_child}, arguments])
+      Task.await_many(Enum.map(nodes, start), :infinity)
+    end
+
+    count = fn -> Test.call(hd(nodes), Holt.DynamicSupervisor, :count_children, [Lab.Dynamic]) end
+    Lab.await(fn -> match?(%{specs: 1000, active: 1000}, count.()) || count.() end, 180_000)
+    assert Enum.sort(for {number, _pid} <- Lab.alive(nodes), do: number) == numbers
+  end
 end

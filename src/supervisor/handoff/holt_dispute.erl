@@ -89,14 +89,15 @@ are_copies(Child, Registry, Key, Rival) ->
     is_copy(Child, Rival, ask({Registry, Key, Rival})).
 
 %% @doc Returns whether the registry has to leave the conflict of a child's process open: the two
-%% are copies, or the rival holds the name only until its tree has stopped.
+%% are copies, or the rival outranks it only until its tree has stopped.
 -spec is_deferred(holt_lineage:child(), Registry :: atom(), holt_nif:rival(), Rival :: pid()) ->
     boolean().
 is_deferred(Child, Registry, #{pid := Pid, key := Key}, Rival) ->
     Beaten = holt_fate:beaten(holt_lineage:above(Pid)),
     Answer = ask({Registry, Key, Rival}),
     case {Answer, holt_nif:whereis(Registry, Key)} of
-        {#{fate := Fate}, Rival} ->
+        %% A conflict function runs on the holder's node, and has to see every pair.
+        {#{fate := Fate}, Holder} when Holder =/= Pid ->
             holt_fate:is_leaving(Fate, Beaten) orelse is_copy(Child, Rival, Answer);
         _ ->
             is_copy(Child, Rival, Answer)

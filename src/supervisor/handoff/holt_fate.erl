@@ -92,10 +92,9 @@ is_leaving(_Unknown, _Beaten) ->
 %% name for a new process.  `gen_server:start_link/4' gives up after that lookup.
 -spec before_start(Registry :: atom(), Key :: term()) -> ok.
 before_start(Registry, Key) ->
-    case holt_lineage:current_keeper() =/= none andalso is_in_start_link() of
-        true -> await_free(Registry, Key);
-        false -> ok
-    end.
+    IsWanted = holt_lineage:current_keeper() =/= none andalso is_in_start_link(),
+    _ = IsWanted andalso await_free(Registry, Key),
+    ok.
 
 -spec is_in_start_link() -> boolean().
 is_in_start_link() ->
@@ -103,24 +102,25 @@ is_in_start_link() ->
     lists:any(fun({Module, Function, _, _}) -> {Module, Function} =:= {gen, start} end, Stack).
 
 %% @doc Returns when a name is free, or has a holder that stays.
--spec await_free(Registry :: atom(), Key :: term()) -> ok.
+-spec await_free(Registry :: atom(), Key :: term()) -> free | taken.
 await_free(Registry, Key) ->
     Try = fun() ->
         case holt_nif:whereis(Registry, Key) of
-            Holder when is_pid(Holder) -> check(Registry, Key, Holder);
-            _ -> ok
+            undefined -> free;
+            {invalid, _} -> taken;
+            Holder -> check(Registry, Key, Holder)
         end
     end,
-    holt_wait:until([holt_events:topic(Registry, Key)], Try, holt_deadline:new(?WAIT_MS), ok).
+    holt_wait:until([holt_events:topic(Registry, Key)], Try, holt_deadline:new(?WAIT_MS), taken).
 
 %% A caller whose own tree is ending must not delay that, since the holder may be waiting for it.
--spec check(Registry :: atom(), Key :: term(), Holder :: pid()) -> ok | again.
+-spec check(Registry :: atom(), Key :: term(), Holder :: pid()) -> taken | again.
 check(Registry, Key, Holder) ->
     IsEnding = holt_marks:has_lost_any(self()) orelse of_process(self()) =:= leaving,
     Beaten = beaten([self() | holt_lineage:above(self())]),
     case not IsEnding andalso is_leaving(ask(Registry, Key, Holder), Beaten) of
         true -> again;
-        false -> ok
+        false -> taken
     end.
 
 -spec ask(Registry :: atom(), Key :: term(), Holder :: pid()) -> fate() | term().

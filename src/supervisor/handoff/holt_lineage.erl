@@ -246,7 +246,8 @@ take_reports(Names, Refusals, Reserved) ->
         {name_wanted, Registry, Key, Pid} ->
             take_reports(held(Registry, Key, Pid) ++ Names, Refusals, Reserved);
         {name_refused, {Registry, Key, _} = Refusal} ->
-            Others = Names -- [holt_child:name_hash(Registry, Key)],
+            Refused = holt_child:name_hash(Registry, Key),
+            Others = [Hash || Hash <- Names, Hash =/= Refused],
             take_reports(Others, [Refusal | Refusals], Reserved);
         {name_reserved, Holder} ->
             take_reports(Names, Refusals, [Holder | Reserved])

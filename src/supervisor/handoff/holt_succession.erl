@@ -21,8 +21,8 @@
 -type standing() :: free | down | {coming, Id :: term(), Value :: binary(), Ms :: pos_integer()}.
 
 %% @doc Returns whether the caller may try to register a name for a process.  If the caller is part
-%% of a child's start, the keeper learns of the name.
--spec await_turn(Registry :: term(), Key :: term(), pid()) -> ok | {taken, Holder :: pid()}.
+%% of a child's start, the keeper learns of the name.  `reserved': its child is down.
+-spec await_turn(Registry :: term(), Key :: term(), pid()) -> ok | {taken | reserved, Holder :: pid()}.
 await_turn(Registry, Key, Pid) ->
     case holt_lineage:current_start() of
         {Sup, Id, Keeper} ->
@@ -61,7 +61,7 @@ is_expected(Sup, Id, Name) ->
     standing(Sup, Id, Name) =/= free.
 
 -spec await_others(atom(), Keeper :: pid(), name(), holt_deadline:deadline()) ->
-    ok | {taken, pid()}.
+    ok | {taken | reserved, pid()}.
 await_others(Sup, Keeper, {Registry, Key} = Name, Deadline) ->
     Others = without_blocked(Sup, holders(Sup, Name)),
     case {Others, holt_nif:whereis(Registry, Key), holt_deadline:left(Deadline)} of
@@ -75,7 +75,7 @@ await_others(Sup, Keeper, {Registry, Key} = Name, Deadline) ->
                 {_, free} ->
                     ok;
                 {_, down} ->
-                    {taken, holt_lineage:reserved(Keeper)};
+                    {reserved, holt_lineage:reserved(Keeper)};
                 {_, {coming, Id, Value, Ms}} ->
                     ok = await_name_or_record(Name, Sup, Id, Value, min(Ms, Left)),
                     await_others(Sup, Keeper, Name, Deadline)

@@ -23,11 +23,8 @@ register(Registry, Key, Pid, Register) ->
                 Register(fun() -> new end);
             Keeper ->
                 ok = holt_handoff:preload(Keeper),
-                ok = await_leaving_holder(Registry, Key),
-                case holt_succession:await_turn(Registry, Key, Pid) of
-                    ok -> Register(fun() -> holt_name_rank:for_caller(Keeper, Pid) end);
-                    {taken, Holder} -> {error, {already_registered, Holder}}
-                end
+                Rank = fun() -> holt_name_rank:for_caller(Keeper, Pid) end,
+                register_in_child(Registry, Key, Pid, fun() -> Register(Rank) end, none)
         end,
     %% A process without `$ancestors' may be part of a start too.
     case Result of
@@ -36,14 +33,36 @@ register(Registry, Key, Pid, Register) ->
     end,
     Result.
 
-%% The keeper repeats the start of the child itself, but not that of a process below it.
--spec await_leaving_holder(Registry :: term(), Key :: term()) -> ok.
-await_leaving_holder(Registry, Key) ->
-    IsTaken = is_pid(holt_nif:whereis(Registry, Key)),
-    case IsTaken andalso holt_lineage:current_start() =/= none andalso holt_lineage:above(self()) of
-        [_ | _] -> holt_fate:await_free(Registry, Key);
-        _ -> ok
+%% A wait before the registration would miss a rival's name that arrives in between.  `Former' has
+%% been waited for: another node, which registers its own processes, may still show it.
+-spec register_in_child(term(), Key :: term(), pid(), fun(() -> Result), Former :: pid() | none) ->
+    Result | {error, {already_registered, pid()}}.
+register_in_child(Registry, Key, Pid, Register, Former) ->
+    case register_in_turn(Registry, Key, Pid, Register) of
+        {error, {already_registered, Holder}} = Refused when Holder =/= Former ->
+            case is_below_starting_child() andalso holt_fate:await_free(Registry, Key) of
+                free -> register_in_child(Registry, Key, Pid, Register, Holder);
+                _ -> Refused
+            end;
+        {reserved, Holder} ->
+            {error, {already_registered, Holder}};
+        Result ->
+            Result
     end.
+
+-spec register_in_turn(term(), Key :: term(), pid(), Register :: fun(() -> Result)) ->
+    Result | {error, {already_registered, pid()}} | {reserved, pid()}.
+register_in_turn(Registry, Key, Pid, Register) ->
+    case holt_succession:await_turn(Registry, Key, Pid) of
+        ok -> Register();
+        {taken, Holder} -> {error, {already_registered, Holder}};
+        {reserved, Holder} -> {reserved, Holder}
+    end.
+
+%% The keeper repeats the start of the child itself, but not that of a process below it.
+-spec is_below_starting_child() -> boolean().
+is_below_starting_child() ->
+    holt_lineage:current_start() =/= none andalso holt_lineage:above(self()) =/= [].
 
 %% @doc A copy that holt is stopping must not remove the name of the copy that goes on.
 -spec may_unregister(Registry :: atom(), Key :: term()) -> boolean().

@@ -9,9 +9,17 @@ defmodule Lab.Trees do
   def child_spec(how),
     do: %{id: :room, start: {__MODULE__, :start_room, [how]}, type: :supervisor}
 
-  def start_room(how) do
-    worker = %{id: :worker, start: {__MODULE__, :start_worker, [how]}}
-    options = [strategy: :one_for_one, name: via(:room)]
+  def start_room(how), do: start_room(:room, %{id: 1, start: {__MODULE__, :start_worker, [how]}})
+
+  @doc "One of many rooms. Its worker is not restarted after losing a name."
+  def numbered(number) do
+    worker = {Lab.Worker, key: number, name: via(number)}
+    arguments = [{:room, number}, Supervisor.child_spec(worker, restart: :transient)]
+    %{id: number, start: {__MODULE__, :start_room, arguments}, type: :supervisor}
+  end
+
+  def start_room(key, worker) do
+    options = [strategy: :one_for_one, name: via(key)]
     with {:error, {:already_started, _}} <- Supervisor.start_link([worker], options), do: :ignore
   end
 
