@@ -22,7 +22,8 @@
 
 %% @doc Returns whether the caller may try to register a name for a process.  If the caller is part
 %% of a child's start, the keeper learns of the name.  `reserved': its child is down.
--spec await_turn(Registry :: term(), Key :: term(), pid()) -> ok | {taken | reserved, Holder :: pid()}.
+-spec await_turn(Registry :: term(), Key :: term(), pid()) ->
+    ok | {taken | reserved, Holder :: pid()}.
 await_turn(Registry, Key, Pid) ->
     case holt_lineage:current_start() of
         {Sup, Id, Keeper} ->

@@ -46,7 +46,7 @@ defmodule Lab.Chat do
 end
 
 defmodule Lab.Chat.Room do
-  @moduledoc "Reads the setting for each request, and saves in `terminate/2` unless it is a duplicate."
+  @moduledoc "Reads the setting for each request, and saves at its stop unless it is a duplicate."
   use GenServer
 
   def child_spec(key), do: %{id: key, start: {__MODULE__, :start_link, [key]}, restart: :transient}
