@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Has a hosting node read a type's store for a call-only node, which has neither the map of
-%% states nor a database.  It calls the public function there, so that node may run release 0.6.0.
+%% @doc Has a hosting node read a type's store for a call-only node, which runs no store of its
+%% own.  It calls the public function there, so that node may run release 0.6.0.
 -module(holt_entity_remote).
 
 -export([read/3]).

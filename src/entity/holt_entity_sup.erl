@@ -1,8 +1,9 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc The supervision tree of an entity type.  The store's processes stop after the entities, and
-%% queued casts are delivered before the entities stop.  A call-only node has neither a store nor a
-%% host, so its gate never opens.
+%% queued casts are delivered before the entities stop.  A call-only node has no host, so its gate
+%% never opens.  Of a store it runs only the map's replica: hosts that see each other through it
+%% need each other's saves too.
 -module(holt_entity_sup).
 
 -behaviour(supervisor).
@@ -30,8 +31,8 @@ init(Config) ->
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.
 
 -spec children(IsHosting :: boolean(), holt_entity_config:config()) -> [supervisor:child_spec()].
-children(false, #{names := Names} = Config) ->
-    [names_spec(Names), drain_spec(Config)];
+children(false, #{store := Store, names := Names} = Config) ->
+    holt_entity_store:replica_specs(Store) ++ [names_spec(Names), drain_spec(Config)];
 children(true, #{store := Store, names := Names} = Config) ->
     Host = #{id => host, start => {holt_entity_host, start_link, [Config]}, shutdown => infinity},
     Own = [names_spec(Names), Host, drain_spec(Config) | holt_entity_alarms:child_specs(Config)],

@@ -12,7 +12,7 @@
 %% '''
 -module(holt_entity_store).
 
--export([open/2, with_concurrency/2, with_owner/2, child_specs/1]).
+-export([open/2, with_concurrency/2, with_owner/2, child_specs/1, replica_specs/1]).
 -export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1, is_of_row/2]).
 -export([map/1, is_complete/1]).
 -export([call/3, call_repeatedly/3, check/3, claim/1, await_late_writes/2, release/1]).
@@ -195,6 +195,11 @@ is_of_row(Reason, Store) ->
 -spec child_specs(store()) -> [supervisor:child_spec()].
 child_specs(#store{module = Module, handle = Handle}) ->
     [Spec || erlang:function_exported(Module, child_specs, 1), Spec <- Module:child_specs(Handle)].
+
+%% @doc Returns the child that replicates the map, if the store is one.
+-spec replica_specs(store()) -> [supervisor:child_spec()].
+replica_specs(Store) ->
+    [Spec || map(Store) =/= none, #{id := holt_store_map} = Spec <- child_specs(Store)].
 
 %% @doc Runs an operation at once, with the store's time limit.  Operations on the rows of entities
 %% go through {@link holt_writer} instead.

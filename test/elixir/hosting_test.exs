@@ -10,6 +10,7 @@ defmodule Holt.HostingTest do
   @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), "0.6.0/holt/ebin"])
   @call_only [holt: [hosting: false]]
   @instances [:holt_default, Lab.Saved, Lab.Names, Lab.Unique, Lab.Tally]
+  @states :"#{Lab.Tally}.state"
   @counter :holt_ct_entity
   @leased {:singleton, :leased}
 
@@ -113,7 +114,7 @@ defmodule Holt.HostingTest do
     assert_waits(b, Lab.Unique, fn -> {:ok, _} = call(a, Lab.Deploy, :start, [child]) end)
     remote = first_at(a, Lab.Unique, 101..200)
     assert_waits(b, Lab.Unique, fn -> {:ok, _} = call(caller, Lab.Deploy, :start, [remote]) end)
-    assert_waits(b, :"#{Lab.Tally}.state", fn -> add(caller, [{:entity, entity}], 2) end)
+    assert_waits(b, @states, fn -> add(caller, [{:entity, entity}], 2) end)
 
     assert_waits(b, Lab.Saved, fn ->
       :ok = call(a, :holt_crdt, :put, [Lab.Saved, :key, 1])
@@ -199,6 +200,36 @@ defmodule Holt.HostingTest do
     assert Lab.alive([caller]) == []
   end
 
+  for relay <- [:caller, :holtd] do
+    @tag :extended
+    test "two hosts that reach each other only through a #{relay} keep every save" do
+      {[a, b] = hosts, kill_relay} = relayed_pair(unquote(relay))
+      entities = for key <- 1..10, do: {:entity, key}
+      add(a, [{:singleton, 1} | entities], 0)
+      before = Enum.sort(Lab.alive(hosts))
+      :ok = Test.cut(a, b)
+
+      for host <- hosts, do: add(host, [{:entity, {:new, host}}], 0)
+      passivate(hosts, entities)
+
+      for {node, op} <- [{a, 1}, {b, 2}] do
+        add(node, entities, op)
+        passivate(hosts, entities)
+      end
+
+      assert_waits(b, @states, fn -> add(a, [{:entity, {:new, a}}], 1) end)
+      assert {:ok, singleton} = call(a, Lab.Deploy, :start, [{:singleton, 1}])
+      add(node(singleton), [singleton: 1], 1)
+      assert Enum.sort(Lab.alive(hosts)) == before
+
+      :ok = kill_relay.()
+      :ok = Test.kill(b)
+
+      for entity <- entities,
+          do: assert(call(a, Lab.Deploy, :ops, [entity]) == %{0 => 1, 1 => 1, 2 => 1})
+    end
+  end
+
   @tag :extended
   test "a frozen one keeps no host from becoming ready" do
     %{nodes: [host]} = cluster = hosts(1, [], env: [holt: [silence_ms: :infinity]])
@@ -207,6 +238,21 @@ defmodule Holt.HostingTest do
     :ok = Test.freeze(caller)
     Lab.await(fn -> call(host, Holt.Cluster, :ready?, []) end, 20_000)
     add(host, populate(host), 1)
+    :ok = Test.thaw(caller)
+  end
+
+  @tag :extended
+  test "a frozen one does not keep the entities of a lost host from starting" do
+    %{nodes: [a, b] = hosts} = cluster = hosts(2, [], env: [holt: [silence_ms: :infinity]])
+    caller = add_caller(cluster, hosts)
+    await_relay(hosts, caller)
+    entity = {:entity, first_at(b, :"#{Lab.Tally}.processes", 1..100)}
+    add(a, [entity], 1)
+    :ok = Test.freeze(caller)
+    :ok = Test.kill(b)
+    Lab.await(fn -> call(a, Holt.Entity, :whereis, [Lab.Tally, elem(entity, 1)]) == nil end)
+    assert call(a, Lab.Deploy, :ops, [entity]) == %{1 => 1}
+    assert caller in call(a, Node, :list, [])
     :ok = Test.thaw(caller)
   end
 
@@ -285,6 +331,48 @@ defmodule Holt.HostingTest do
     caller = Test.add_node(cluster, env: @call_only, args: [])
     await_hosts(caller, hosts, @instances)
     caller
+  end
+
+  # Returns two hosts, and a function that kills the third member.
+  defp relayed_pair(:caller) do
+    %{nodes: hosts} = cluster = hosts(2, [])
+    caller = add_caller(cluster, hosts)
+    await_relay(hosts, caller)
+    {hosts, fn -> Test.kill(caller) end}
+  end
+
+  defp relayed_pair(:holtd) do
+    cookie = Base.encode16(:crypto.strong_rand_bytes(12))
+    file = Path.join(System.tmp_dir!(), "holt-hosting-#{System.pid()}")
+    File.write!(file, cookie)
+    on_exit(fn -> File.rm(file) end)
+    %{nodes: [a, b] = hosts} = hosts(2, [], cookie: String.to_atom(cookie))
+
+    arguments =
+      ~w(--sname --name holtd_#{a} --listen 127.0.0.1 --peer #{a} --peer #{b}) ++
+        ~w(--instance #{Lab.Tally} --instance #{singleton_instance(a)}) ++ ["--cookie-file", file]
+
+    daemon = :holt_test_daemon.start(Enum.map(arguments, &to_charlist/1), %{})
+    await_relay(hosts, :holt_test_daemon.node_of(daemon))
+    {hosts, fn -> :holt_test_daemon.kill(daemon) end}
+  end
+
+  defp await_relay(hosts, relay) do
+    for host <- hosts,
+        name <- [singleton_instance(host), Lab.Tally, :"#{Lab.Tally}.processes", @states],
+        do: Lab.await(fn -> {name, relay} in call(host, :holt_nif, :members, [name]) end)
+  end
+
+  defp singleton_instance(node),
+    do: call(node, :holt_target_singleton, :instance, [{:singleton, 1}])
+
+  defp passivate(hosts, entities) do
+    for {:entity, key} <- entities do
+      whereis = &call(&1, Holt.Entity, :whereis, [Lab.Tally, key])
+      owner = Enum.find(hosts, &match?(pid when node(pid) == &1, whereis.(&1)))
+      :ok = call(owner, Holt.Entity, :stop, [Lab.Tally, key])
+      Lab.await(fn -> not Enum.any?(hosts, whereis) end)
+    end
   end
 
   defp await_hosts(caller, hosts, instances) do

@@ -57,7 +57,9 @@ await_lost(Map, Lost) ->
 -spec ask_survivors(Map :: atom(), Lost :: [node()], holt_deadline:deadline()) -> ok.
 ask_survivors(Map, Lost, Deadline) ->
     {Behind, Silent} = holt_causal:catch_up([Map], Lost, []),
-    Late = lists:usort([Node || {_, Node} <- Behind] ++ Silent),
+    %% No save has counted on a call-only member, so one that does not answer is left out.
+    Needed = Silent -- holt_hosting:call_only_nodes(Map),
+    Late = lists:usort([Node || {_, Node} <- Behind] ++ Needed),
     case lists:any(fun is_connected/1, Late) andalso holt_deadline:left(Deadline) > 0 of
         true ->
             ok = timer:sleep(?ASK_AGAIN_MS),

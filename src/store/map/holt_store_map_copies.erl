@@ -113,12 +113,12 @@ has_copy({Peers, Peers}, _Seq, _Handle) when is_integer(Peers) ->
     true;
 has_copy({Peers, Acked}, Seq, #{name := Name} = Handle) when is_integer(Peers) ->
     %% A daemon is a hidden node, so most saves need no more than the counts.  But one that has
-    %% acknowledged may have just gone.
+    %% acknowledged may have just gone.  The counts leave out call-only members.
     Members = holt_nif:members(Name),
-    case [Node || {_, Node} <- Members] -- [node() | nodes()] of
-        [] when Acked > 0 -> length(Members) =:= Peers + 1;
+    case length(Members) =:= Peers + 1 andalso [N || {_, N} <- Members] -- [node() | nodes()] of
+        [] when Acked > 0 -> element(1, holt_nif:acks(Name, Seq)) =:= Peers;
         [] -> awaited(Members, Handle) =:= [];
-        _MaybeDaemons -> is_saved(Peers, Acked, Seq, Handle)
+        _MaybeNotAllHosts -> is_saved(Peers, Acked, Seq, Handle)
     end.
 
 %% The acknowledgement of a member without a connection shows only in the count.  So every daemon
@@ -126,7 +126,7 @@ has_copy({Peers, Acked}, Seq, #{name := Name} = Handle) when is_integer(Peers) -
 -spec is_saved(Peers :: integer(), Acked :: integer(), holt_nif:seq(), handle()) -> boolean().
 is_saved(Peers, Acked, Seq, #{name := Name} = Handle) ->
     Info = holt_nif:info(Name),
-    Others = holt_view:present(Info),
+    Others = [Of || #{actor := A} = Of <- holt_view:present(Info), not holt_actor:is_call_only(A)],
     Behind = behind(Info, Seq),
     Members = [Member || #{member := Member} <- Others],
     Daemons = [M || #{actor := Actor, member := M} <- Others, holt_actor:is_daemon(Actor)],

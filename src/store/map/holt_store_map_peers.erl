@@ -27,12 +27,14 @@ by_reach(Map) ->
     ],
     {[Peer || {Peer, true} <- Peers], [Peer || {Peer, false} <- Peers]}.
 
-%% @doc Returns whether this node's map has the states of the members that it has met.
+%% @doc Returns whether this node's map has the states of the members that it has met.  A
+%% call-only member may be as new as this one, so it cannot stand in for a missing host.
 -spec is_complete(handle()) -> boolean().
 is_complete(#{name := Name, supervisor := Sup}) ->
     Met = [Node || Members <- [holt_nif:members(Name)], is_list(Members), {_, Node} <- Members],
     Missing = [Node || {_, Node} <- holt_placement:takers(Sup), not lists:member(Node, Met)],
-    (Missing =:= [] orelse length(Met) > 1) andalso holt_nif:restoring(Name) =:= 0.
+    (Missing =:= [] orelse length(Met -- holt_hosting:call_only_nodes(Name)) > 1) andalso
+        holt_nif:restoring(Name) =:= 0.
 
 %% @doc Waits until this node has all that a peer has now, also of members that have left.
 -spec catch_up(Map :: atom(), peer(), Ms :: pos_integer()) -> ok | late.
