@@ -146,7 +146,7 @@ sweep() ->
 
 -spec close(pid(), holt_gate:move(), Keeper :: pid(), reference(), #data{}) -> #data{}.
 close(Pid, #{below := Below} = Move, Keeper, Ref, #data{peers = Peers, closed = Closed} = Data) ->
-    Nodes = [node() | [Node || {Node, {_, State}} <- maps:to_list(Peers), State =/= silent]],
+    Nodes = [node() | [Node || {Node, {_, State}} <- maps:to_list(Peers), is_awaited(Node, State)]],
     Monitor =
         case Closed of
             #{Pid := #gate{monitor = Earlier}} -> Earlier;
@@ -155,6 +155,10 @@ close(Pid, #{below := Below} = Move, Keeper, Ref, #data{peers = Peers, closed = 
     Awaited = maps:from_keys(Below ++ Nodes, []),
     Gate = #gate{keeper = Keeper, ref = Ref, monitor = Monitor, move = Move, awaited = Awaited},
     lists:foldl(fun broadcast/2, Data#data{closed = Closed#{Pid => Gate}}, close_items(Pid, Gate)).
+
+-spec is_awaited(node(), peer_state()) -> boolean().
+is_awaited(Node, State) ->
+    State =/= silent andalso holt_heartbeat:state(Node) =/= silent.
 
 -spec close_items(pid(), #gate{}) -> [item()].
 close_items(Pid, #gate{ref = Ref, move = #{moving := Moving, linked := []}}) ->
