@@ -477,7 +477,7 @@ session_remote(struct holt_replica *replica, struct holt_peer *peer,
     const bool ours = hello->have_actor == replica->self->id;
     links_end(replica, peer);
     holt__liveness_session(replica, peer);
-    holt__reconfig_session(peer, actor);
+    holt__reconfig_session(replica, peer, actor);
     holt_kind_event(replica, HOLT_PEER_SESSION, NULL, peer);
     holt__peer_rewind(replica, peer, ours ? hello->have_cursor : 0);
     peer->lost = peer->lost || (ours && hello->have_torn);

@@ -178,6 +178,7 @@ struct holt_peer {
 
   /* Agreement on the voters: reconfig.c. */
   bool voters_due;
+  bool voters_new;        /* This replica was new, and has not reported yet. */
   bool voters_ask;        /* The next message asks for a reply. */
   uint64_t voters_digest; /* Of its last reported state; 0: none yet. */
   uint64_t voters_view;

@@ -474,9 +474,11 @@ holt_replica_admitting(const struct holt_replica *replica)
  * Messages */
 
 void
-holt__reconfig_session(struct holt_peer *peer, struct holt_actor *actor)
+holt__reconfig_session(const struct holt_replica *replica,
+                       struct holt_peer *peer, struct holt_actor *actor)
 {
   peer->voters_digest = 0;
+  peer->voters_new = !replica->met;
   peer->voters_due = takes_part(peer);
   if (!holt_present(actor)) {
     holt_presence_of(actor)->unreported = takes_part(peer);
@@ -492,26 +494,44 @@ holt__reconfig_retry(const struct holt_replica *replica, struct holt_peer *peer)
   }
 }
 
+/* A supervisor that has restarted under a voter's name may get the voter set
+ * before it sends its first report.  With that set it would seem to come from a
+ * netsplit (note_arrival), so it first reports the state that it began with. */
+static bool
+owes_first_state(const struct holt_replica *replica,
+                 const struct holt_peer *peer)
+{
+  const struct holt_voter_set *const set = &replica->voting.current;
+  const size_t at = holt__voter_find(set, replica->self->name_hash);
+  return peer->voters_new && replica->voting.started_ms != 0 &&
+         at < set->count && set->voters[at].actor != replica->self->id;
+}
+
 bool
 holt__reconfig_send(struct holt_replica *replica, struct holt_peer *peer,
                     struct holt_effect *effect, uint64_t now_ms)
 {
   const struct holt_voting *const voting = &replica->voting;
-  const struct holt_voters head = { .term = voting->term,
-                                    .view = voting->view,
-                                    .ask = peer->voters_ask,
-                                    .ask_vector =
-                                      holt_kind_wants_vector(replica, peer),
-                                    .current_count = voting->current.count,
-                                    .next_count = voting->next.count };
+  struct holt_voters head = { .term = voting->term,
+                              .view = voting->view,
+                              .ask = peer->voters_ask,
+                              .ask_vector =
+                                holt_kind_wants_vector(replica, peer),
+                              .current_count = voting->current.count,
+                              .next_count = voting->next.count };
+  const bool is_first = owes_first_state(replica, peer);
+  if (is_first) {
+    head = (struct holt_voters){ .term.founded_ms = voting->started_ms };
+  }
   holt_buf_clear(&replica->out);
   (void)holt_voters_encode(&replica->out, &head, voting->current.voters,
                            voting->next.voters);
   if (!holt__send(replica, peer, effect, LAST_VOTERS, now_ms)) {
     return false;
   }
-  peer->voters_due = false;
-  peer->voters_ask = false;
+  peer->voters_new = false;
+  peer->voters_due = is_first;
+  peer->voters_ask = peer->voters_ask && is_first;
   if (head.ask_vector) {
     peer->vector_asked = true;
   }

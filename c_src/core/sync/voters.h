@@ -123,7 +123,8 @@ void holt__reconfig_poll(struct holt_replica *replica,
                          const struct holt_time *now);
 
 /* A session has begun; a vector has been sent, so it is time to retransmit. */
-void holt__reconfig_session(struct holt_peer *peer, struct holt_actor *actor);
+void holt__reconfig_session(const struct holt_replica *replica,
+                            struct holt_peer *peer, struct holt_actor *actor);
 void holt__reconfig_retry(const struct holt_replica *replica,
                           struct holt_peer *peer);
 

@@ -479,7 +479,7 @@ print(const void *of, double seconds)
 const struct sim_runs sim_small = { .name = "small",
                                     .share = 0.25,
                                     .runs = 2000,
-                                    .finders = { 51, 2216, 6143, 6508 },
+                                    .finders = { 51, 2216, 6143, 6508, 44980 },
                                     .play = play_seed,
                                     .print = print,
                                     .total_size = sizeof(struct split_total),
