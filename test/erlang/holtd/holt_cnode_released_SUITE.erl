@@ -11,7 +11,7 @@
 -import(holt_ct_program, [expect/3]).
 
 -define(E, holt_ct_entity).
--define(RELEASE, "90e9787").
+-define(RELEASE, "0.5.0").
 -define(WAIT_MS, 50000).
 
 suite() -> [{timetrap, {minutes, 15}}].
