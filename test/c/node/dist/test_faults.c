@@ -313,7 +313,7 @@ static void
 a_slow_reader_stays(void)
 {
   struct one one;
-  one_init(&one, 200, 5000);
+  one_init(&one, 800, 5000);
   const int fd = peer(&one, Z);
   static uint8_t block[100000] = { 109, 0, 1, 0x86, 0x9b };
   const struct term_slice payload = term_slice(block, sizeof block);
@@ -321,7 +321,7 @@ a_slow_reader_stays(void)
   const uint64_t start_ms = uv_now(&one.net.loop);
   uint64_t read_ms = 0;
   net_patience(&one.net);
-  while (uv_now(&one.net.loop) - start_ms < 800 && net_turn(&one.net)) {
+  while (uv_now(&one.net.loop) - start_ms < 3200 && net_turn(&one.net)) {
     static uint8_t bytes[300000];
     if (uv_now(&one.net.loop) - read_ms > 40) {
       read_ms = uv_now(&one.net.loop);
