@@ -79,6 +79,24 @@ defmodule Holt.SmallClustersTest do
     assert Lab.notes(book) == [result: true]
   end
 
+  @tag :extended
+  test "a start on a node that joins late waits for the map" do
+    local = Holt.Supervisor.child_spec(name: Lab.Unique, distribution: :local)
+    children = [Holt.Crdt.child_spec(name: Lab.Saved), local]
+    %{nodes: [a, b]} = Test.start_cluster(2, children: children, connect: false)
+    :ok = Test.call(a, Lab, :fill, [Lab.Saved, 300_000, [:tea]])
+
+    Lab.await(fn ->
+      :ok = Test.call(b, :holt_causal, :await_restored, [])
+      not Test.call(b, :holt_causal, :has_new_map, [])
+    end)
+
+    starting = Task.async(fn -> Test.call(b, Notebook, :start_on_greeting, [7]) end)
+    :ok = Test.heal()
+    {:ok, pid} = Task.await(starting, 60_000)
+    assert Test.call(b, :sys, :get_state, [pid]) == {7, [:tea]}
+  end
+
   defp cluster(count) do
     env = [holt: [silence_ms: @silence_ms]]
     %{nodes: nodes} = cluster = Test.start_cluster(count, children: Notebook.tree(:first), env: env)

@@ -31,7 +31,7 @@ first(Name, Id, From, Child) ->
 
 -spec first_try(atom(), term(), gen_server:from(), holt_child:child()) -> #data{}.
 first_try(Name, Id, From, #{restart := Restart, shutdown := Shutdown} = Child) ->
-    case holt_causal:has_new_map() of
+    case holt_causal:has_new_map() orelse holt_causal:is_restoring() of
         true -> ok = holt_causal:await_restored();
         false -> ok
     end,

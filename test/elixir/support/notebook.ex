@@ -33,6 +33,14 @@ defmodule Lab.Notebook do
   defp init_ms(home) when home == node(), do: 0
   defp init_ms(_home), do: :infinity
 
+  @doc "Starts a child as soon as the map has greeted a peer."
+  def start_on_greeting(key) do
+    case :holt_nif.members(Lab.Saved) do
+      [_alone] -> Process.sleep(1) && start_on_greeting(key)
+      _ -> start(key)
+    end
+  end
+
   def call(key, request), do: Holt.Supervisor.call(Lab.Unique, key, request, 60_000)
 
   @doc "What the map and the registry's metadata hold for a child."

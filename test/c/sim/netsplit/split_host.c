@@ -444,13 +444,25 @@ take_tasks(struct map_world *world, unsigned at)
 /*--------------------------------------------------------------------
  * Callers */
 
+/* As in holt_keeper_start, a start waits for the first copy of the map once
+ * that has begun to arrive. */
+static bool
+awaits_first_copy(struct map_world *world, unsigned at)
+{
+  const struct holt_replica *const map = split_replica(world, at, SPLIT_MAP);
+  struct holt_census census;
+  holt_replica_census(map, &census);
+  return !map->met && census.present > 1;
+}
+
 static void
 start_here(struct map_world *world, unsigned at, unsigned id)
 {
   struct holt_child record;
   if (process_of(world, at, id)->stage == SPLIT_NONE &&
       !split_is_daemon(world, at) && split_host(world, at)->is_restored &&
-      !is_reunited(world, at) && !split_record(world, at, id, &record)) {
+      !is_reunited(world, at) && !awaits_first_copy(world, at) &&
+      !split_record(world, at, id, &record)) {
     start(world, at, id, true);
   }
 }
