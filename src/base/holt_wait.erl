@@ -11,19 +11,23 @@
 
 -export([new_table/0, sweep/0]).
 %% For waiters
--export([until/4, await/3]).
+-export([until/4, await/3, subscribed/2]).
 %% For the processes that announce changes
 -export([wake/2, wake_all/1, wake_changed/2, follow_ms/0]).
 
--export_type([topic/0]).
+-export_type([topic/0, subscription/0]).
 
 %% A scope is the name of an instance, or of the module that announces.  `Reader' is the registered
 %% name of the process that gets the cast `follow'.
 -type topic() ::
     {Scope :: atom(), Key :: term()} | {Scope :: atom(), Key :: term(), Reader :: atom()}.
+%% The next change brings the message `{Tag, changed}'.  The waiter may sleep for the given time.
+-type subscription() :: {Tag :: reference(), timeout()}.
 
 %% A waiter checks again after this time at the latest, in case the announcer has crashed.
 -define(CHECK_MS, 1000).
+%% A subscription is lost if the application restarts.
+-define(RESUBSCRIBE_MS, 60000).
 %% Nothing is announced while the application is stopped.
 -define(NO_TABLE_MS, 20).
 
@@ -62,7 +66,7 @@ keep_trying(Topics, Try, Deadline, Late) ->
 await(Topics, Try, Ms) ->
     Alias = alias([reply]),
     Keys = [{element(1, Topic), element(2, Topic), Alias} || Topic <- Topics],
-    MaxMs = insert(Keys),
+    MaxMs = insert(Keys, ?CHECK_MS),
     _ = [gen_server:cast(Reader, follow) || {_, _, Reader} <- Topics],
     try Try() of
         again ->
@@ -73,19 +77,34 @@ await(Topics, Try, Ms) ->
         Result ->
             Result
     after
-        _ = unalias(Alias),
-        ok = delete(Keys),
-        receive
-            {Alias, changed} -> ok
-        after 0 -> ok
-        end
+        unsubscribe(Alias, Keys)
+    end.
+
+%% @doc Runs a function that waits for a topic and for messages of its own, maybe for hours.
+-spec subscribed({Scope :: atom(), Key :: term()}, fun((subscription()) -> Result)) -> Result.
+subscribed({Scope, Key}, Wait) ->
+    Alias = alias([reply]),
+    Keys = [{Scope, Key, Alias}],
+    try
+        Wait({Alias, insert(Keys, ?RESUBSCRIBE_MS)})
+    after
+        unsubscribe(Alias, Keys)
+    end.
+
+-spec unsubscribe(reference(), Keys :: [tuple()]) -> ok.
+unsubscribe(Alias, Keys) ->
+    _ = unalias(Alias),
+    ok = delete(Keys),
+    receive
+        {Alias, changed} -> ok
+    after 0 -> ok
     end.
 
 %% Returns how long the caller may sleep.
--spec insert(Keys :: [tuple()]) -> pos_integer().
-insert(Keys) ->
+-spec insert(Keys :: [tuple()], Ms :: pos_integer()) -> pos_integer().
+insert(Keys, Ms) ->
     try lists:foreach(fun(Key) -> ets:insert(?MODULE, {Key, self()}) end, Keys) of
-        ok -> ?CHECK_MS
+        ok -> Ms
     catch
         error:badarg -> ?NO_TABLE_MS
     end.

@@ -13,6 +13,9 @@
 %% In the dictionary of a process that has ever had a row.  Others need not look for one.
 -define(USED, '$holt_backlog').
 
+%% What can be full: the queue for a target, or the room of an instance.
+-type scope() :: holt_target:target() | atom().
+
 %% @doc Creates the table for the calling process.
 -spec new_table() -> ok.
 new_table() ->
@@ -50,13 +53,13 @@ standing(Target, Sender) ->
 topic(Target, Sender) ->
     {?MODULE, {Target, Sender}}.
 
--spec is_full(holt_target:target()) -> boolean().
-is_full(Target) ->
-    lookup({Target, full}) =/= [].
+-spec is_full(scope()) -> boolean().
+is_full(Scope) ->
+    lookup({Scope, full}) =/= [].
 
--spec room_topic(holt_target:target()) -> holt_wait:topic().
-room_topic(Target) ->
-    {?MODULE, {Target, full}}.
+-spec room_topic(scope()) -> holt_wait:topic().
+room_topic(Scope) ->
+    {?MODULE, {Scope, full}}.
 
 %% @doc Returns a number that grows as casts to an instance or kind are delivered, or `empty'.
 -spec progress(Instance :: atom()) -> non_neg_integer() | empty.
@@ -99,13 +102,13 @@ recall(Target, Courier) ->
     true = ets:insert(?MODULE, {{Target, Courier}, recalled}),
     holt_wait:wake(?MODULE, {Target, Courier}).
 
--spec set_full(holt_target:target(), boolean()) -> ok.
-set_full(Target, true) ->
-    true = ets:insert(?MODULE, {{Target, full}}),
+-spec set_full(scope(), boolean()) -> ok.
+set_full(Scope, true) ->
+    true = ets:insert(?MODULE, {{Scope, full}}),
     ok;
-set_full(Target, false) ->
-    case is_full(Target) of
-        true -> delete({Target, full});
+set_full(Scope, false) ->
+    case is_full(Scope) of
+        true -> delete({Scope, full});
         false -> ok
     end.
 

@@ -26,11 +26,13 @@
     sender :: pid(),
     deadline :: holt_deadline:deadline(),
     pause_ms = 4 :: pos_integer(),
-    waits_for_room = true :: boolean()
+    is_offer = false :: boolean(),
+    has_seen_life = false :: boolean()
 }).
 
 %% Only the courier of a queue is recalled.  It gets the result that the deadline would have had.
--type result() :: holt_target:result() | {recalled, holt_target:result()} | no_room.
+%% Only an offer ends in `alive' or `no_room'.
+-type result() :: holt_target:result() | {recalled | alive, holt_target:result()} | no_room.
 
 %% @doc Delivers a request of the calling process.
 -spec run(holt_target:target(), Request :: term(), holt_remote:timeout_ms()) -> result().
@@ -52,13 +54,14 @@ resume(Outcome, Pid, Target, Request, Deadline) ->
     Call = #call{target = Target, request = Request, sender = self(), deadline = Deadline},
     judge(Outcome, Pid, Call).
 
-%% @doc Like {@link run/3}, but returns `no_room' as soon as the target has put the request off, if
-%% it is certain that no attempt has had an effect.
+%% @doc Delivers casts, which may wait at their target beyond the deadline.  Returns `alive' if the
+%% time is over, but the target has not been down throughout.  Returns `no_room' as soon as the
+%% target has put them off, if it is certain that no attempt has had an effect.
 -spec offer(holt_target:target(), Request :: term(), holt_remote:timeout_ms()) -> result().
 offer(Target, Request, Ms) ->
     Deadline = holt_deadline:new(Ms),
     Call = #call{target = Target, request = Request, sender = self(), deadline = Deadline},
-    attempt(Ms, Call#call{waits_for_room = false}).
+    attempt(Ms, Call#call{is_offer = true}).
 
 %% @doc Sends plain messages if nothing has to be waited for.  Returns `sent', or else what the kind
 %% has resolved the target to.
@@ -95,6 +98,11 @@ look(#call{target = {Kind, Address} = Target, request = Request, sender = Sender
 -spec send(pid(), Ms :: non_neg_integer(), #call{}) -> result().
 send(Pid, _Ms, #call{sender = Pid}) ->
     {exit, calling_self};
+send(Pid, Ms, #call{is_offer = true, has_seen_life = false} = Call) ->
+    SentMs = holt_deadline:now_ms(),
+    Outcome = exchange(Pid, Ms, Call),
+    IsAlive = holt_cast_delivery:is_sign_of_life(Outcome, holt_deadline:now_ms() - SentMs),
+    judge(Outcome, Pid, Call#call{has_seen_life = IsAlive});
 send(Pid, Ms, Call) ->
     judge(exchange(Pid, Ms, Call), Pid, Call).
 
@@ -112,6 +120,8 @@ exchange(Pid, Ms, #call{target = {Kind, Address}, request = Request} = Call) ->
         case holt_gate:enter(Pid) of
             true ->
                 Message = Kind:message(Pid, Address, Request, Call#call.deadline, Ms),
+                %% Each move reads all callers, so thousands must not stay among them for hours.
+                _ = element(1, Message) =:= casts andalso holt_gate:leave(),
                 holt_exchange:send(Pid, Message, Call#call.sender, Ms);
             false ->
                 closed
@@ -126,11 +136,10 @@ follow({done, Result}, _Call) ->
     Result;
 follow({again, Request}, Call) ->
     again(Call#call{request = Request});
-follow({pause, Request}, #call{waits_for_room = WaitsForRoom} = Before) ->
-    Call = Before#call{request = Request},
-    case WaitsForRoom orelse late(Call) =/= {exit, overloaded} of
-        true -> pause(Call);
-        false -> no_room
+follow({pause, Request}, #call{target = {Kind, Address}, is_offer = IsOffer} = Call) ->
+    case IsOffer andalso Kind:late(Address, Request) of
+        {exit, overloaded} -> no_room;
+        _ -> pause(Call#call{request = Request})
     end;
 follow({send, Pid, Request}, #call{deadline = Deadline} = Call) ->
     case holt_deadline:left(Deadline) of
@@ -146,6 +155,8 @@ again(#call{deadline = Deadline} = Call) ->
     end.
 
 -spec late(#call{}) -> result().
+late(#call{target = {Kind, Address}, request = Request, has_seen_life = true}) ->
+    {alive, Kind:late(Address, Request)};
 late(#call{target = {Kind, Address}, request = Request} = Call) ->
     undelivered(Kind:late(Address, Request), Call).
 

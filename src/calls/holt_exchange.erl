@@ -7,17 +7,17 @@
 
 -export([send/4, call/4]).
 
--dialyzer({no_improper_lists, [call/4, await_last/4, await_remote/3]}).
+-dialyzer({no_improper_lists, [call/4, await_last/4, await_remote/3, await_change/4]}).
 
-%% The interval at which a waiting caller looks for a silent node.
+%% A caller begins to look out for a silent node after this time, and gives one as long to reply.
 -define(SILENT_MS, 500).
 
 -spec send(pid(), holt_target:message(), Sender :: pid(), holt_remote:timeout_ms()) ->
     holt_target:outcome().
 send(Pid, {call, Request}, Sender, Ms) ->
     call(Pid, Request, Sender, Ms);
-send(Pid, {call, Request, OwnMs}, Sender, _Ms) ->
-    call(Pid, Request, Sender, OwnMs);
+send(Pid, {casts, Request}, Sender, _Ms) ->
+    call(Pid, Request, Sender, holt_deadline:timeout_ms(infinity));
 send(Pid, {messages, Messages}, _Sender, _Ms) ->
     {ok, send_all(Pid, Messages, 0)}.
 
@@ -41,8 +41,8 @@ call(Pid, Request, Sender, Ms) ->
         false -> await_remote(Alias, Pid, Ms)
     end.
 
-%% A frozen node keeps its connection, so no monitor fires.  The caller therefore waits in slices,
-%% and gives a silent node one last slice.
+%% A frozen node keeps its connection, so no monitor fires.  A caller whose reply takes a while
+%% therefore also waits for the failure detector.
 -spec await_remote(reference(), pid(), Ms :: non_neg_integer()) -> holt_target:outcome().
 await_remote(Alias, Pid, Ms) when Ms =< ?SILENT_MS ->
     await_last(Alias, Pid, Ms, timeout);
@@ -51,13 +51,32 @@ await_remote(Alias, Pid, Ms) ->
     receive
         {[alias | Alias], Reply} -> replied(Alias, Reply);
         {'DOWN', Alias, process, _, Reason} -> exited(Pid, Reason)
-    after ?SILENT_MS ->
-        case {holt_heartbeat:state(node(Pid)), holt_deadline:left(Deadline)} of
-            {silent, Left} when Left > ?SILENT_MS ->
-                await_last(Alias, Pid, ?SILENT_MS, {nodedown, node(Pid)});
-            {_, Left} ->
-                await_remote(Alias, Pid, Left)
-        end
+    after ?SILENT_MS -> watch_node(Alias, Pid, Deadline)
+    end.
+
+-spec watch_node(reference(), pid(), holt_deadline:deadline()) -> holt_target:outcome().
+watch_node(Alias, Pid, Deadline) ->
+    Await = fun(Subscription) -> await_change(Alias, Pid, Subscription, Deadline) end,
+    case holt_wait:subscribed({holt_heartbeat, node(Pid)}, Await) of
+        again -> watch_node(Alias, Pid, Deadline);
+        Outcome -> Outcome
+    end.
+
+-spec await_change(reference(), pid(), holt_wait:subscription(), holt_deadline:deadline()) ->
+    holt_target:outcome() | again.
+await_change(Alias, Pid, {Tag, MaxMs}, Deadline) ->
+    case {holt_heartbeat:state(node(Pid)), holt_deadline:left(Deadline)} of
+        {_, Left} when Left =< ?SILENT_MS ->
+            await_last(Alias, Pid, Left, timeout);
+        {silent, _} ->
+            await_last(Alias, Pid, ?SILENT_MS, {nodedown, node(Pid)});
+        {_, Left} ->
+            receive
+                {[alias | Alias], Reply} -> replied(Alias, Reply);
+                {'DOWN', Alias, process, _, Reason} -> exited(Pid, Reason);
+                {Tag, changed} -> again
+            after min(Left, MaxMs) -> again
+            end
     end.
 
 -spec await_last(reference(), pid(), non_neg_integer(), Late :: term()) -> holt_target:outcome().

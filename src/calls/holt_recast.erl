@@ -1,14 +1,15 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Passes the undelivered casts of a stopping node to another one.  A process there casts them
-%% anew through the public functions, so that node may run the previous release.
+%% @doc Passes the undelivered casts of a stopping node to another one.
 -module(holt_recast).
 
 -export([pass_on/1]).
 
 -export_type([queue/0, queues/0]).
 
--type queue() :: {holt_target:target(), Bytes :: non_neg_integer(), Casts :: [term()]}.
+%% A cast keeps its position, from which its request id is made.
+-type cast() :: {Message :: term(), holt_cast_ticket:position() | none}.
+-type queue() :: {holt_target:target(), Bytes :: non_neg_integer(), [cast(), ...]}.
 -type queues() :: [queue()].
 
 %% Small queues travel together.  A queue is never split, since its casts need one sender there to
@@ -20,9 +21,8 @@
 -spec pass_on(queues()) -> ok.
 pass_on(Queues) ->
     Instance = fun({{Kind, Address}, _, _}) -> Kind:instance(Address) end,
-    Filled = [Queue || {_, _, [_ | _]} = Queue <- Queues],
     PassOn = fun(Name, Own) -> pass_on(Own, holt_elsewhere:nodes(Name)) end,
-    maps:foreach(PassOn, maps:groups_from_list(Instance, Filled)).
+    maps:foreach(PassOn, maps:groups_from_list(Instance, Queues)).
 
 %% A chunk that fails may have been cast in part, so it goes to no other node.
 -spec pass_on(queues(), [node()]) -> ok.
@@ -32,7 +32,7 @@ pass_on(Queues, []) ->
     drop(Queues, node_stops);
 pass_on(Queues, [Node | Others] = Nodes) ->
     {Chunk, Rest} = chunk(Queues, ?CHUNK_BYTES, []),
-    try recast(Node, Chunk) of
+    try hand_over(Node, Chunk) of
         _ -> pass_on(Rest, Nodes)
     catch
         exit:Reason ->
@@ -46,14 +46,33 @@ chunk([{_, Bytes, _} = Queue | Queues], Room, Chunk) when Room > 0 ->
 chunk(Queues, _Room, Chunk) ->
     {Chunk, Queues}.
 
+-spec hand_over(node(), queues()) -> term().
+hand_over(Node, Chunk) ->
+    case holt_release:is_before(Node, 7) of
+        true -> recast(Node, Chunk);
+        false -> holt_remote:rpc(Node, holt_outbox, inherit, [Chunk], ?CHUNK_MS)
+    end.
+
+%% A process there casts them anew through the public functions.
 -spec recast(node(), queues()) -> term().
 recast(Node, Chunk) ->
-    Calls = [Kind:recast(To, Cast) || {{Kind, To}, _, Casts} <- Chunk, Cast <- Casts],
+    Calls = [Kind:recast(To, Cast) || {{Kind, To}, _, Casts} <- Chunk, {Cast, _} <- Casts],
     {Modules, Functions, Arguments} = lists:unzip3(Calls),
     Each = [fun erlang:apply/3, Modules, Functions, Arguments],
     holt_remote:rpc(Node, lists, zipwith3, Each, ?CHUNK_MS).
 
 -spec drop(queues(), Why :: term()) -> ok.
 drop(Queues, Why) ->
-    Drop = fun({{Kind, Address}, _, Casts}) -> Kind:dropped(Address, length(Casts), Why) end,
-    lists:foreach(Drop, Queues).
+    KindOf = fun({{Kind, _}, _, _}) -> Kind end,
+    Count = fun({{_, To}, _, Casts}) ->
+        {To, holt_cast_delivery:count_messages([Message || {Message, _} <- Casts])}
+    end,
+    Drop = fun(Kind, Counts) -> drop(Kind, Counts, Why) end,
+    maps:foreach(Drop, maps:groups_from_list(KindOf, Count, Queues)).
+
+-spec drop(Kind :: module(), [{Address :: term(), pos_integer()}, ...], Why :: term()) -> ok.
+drop(Kind, Counts, Why) ->
+    case Kind:confirms_casts() of
+        true -> Kind:dropped_in_stop(Counts, Why);
+        false -> lists:foreach(fun({To, Count}) -> Kind:dropped(To, Count, Why) end, Counts)
+    end.

@@ -8,10 +8,9 @@
 %% wants and of what has happened to it so far.
 -module(holt_target).
 
--export_type([target/0, result/0, outcome/0, step/0, message/0, ticket/0]).
+-export_type([target/0, result/0, outcome/0, step/0, message/0]).
 
 -type target() :: {Kind :: module(), Address :: term()}.
--type ticket() :: holt_cast_ticket:ticket().
 -type result() :: {ok, Reply :: term()} | {exit, Reason :: term()} | {invalid, holt_error:cause()}.
 %% `closed': nothing was sent, because the gate is closed or the node is suspect.
 -type outcome() :: {ok, Reply :: term()} | {exit, Reason :: term()} | closed.
@@ -21,10 +20,9 @@
 -type step() ::
     {done, result()} | {send, pid(), Request :: term()} | {again | pause | wait, Request :: term()}.
 
-%% A call may have a timeout of its own.  Plain messages have the outcome `{ok, Count}': a busy
-%% connection may take only the first ones.
--type message() ::
-    {call, term()} | {call, term(), holt_remote:timeout_ms()} | {messages, [term(), ...]}.
+%% `casts' is a call without a timeout, to a process whose gate never closes.  Plain messages have
+%% the outcome `{ok, Count}': a busy connection may take only the first ones.
+-type message() :: {call | casts, term()} | {messages, [term(), ...]}.
 
 %% Looks for the process on this node, without side effects.  `wait': one of the topics will change.
 %% Any other term goes to absent/4.
@@ -48,7 +46,7 @@
 -callback confirms_casts() -> boolean().
 %% Returns the request that delivers queued casts.  It succeeds with `{ok, Count}' for the first
 %% ones.  A target that acknowledges casts applies those of a ticket once, and repeats its count.
--callback cast_request([Cast :: term(), ...], ticket() | none) -> Request :: term().
+-callback cast_request([Cast :: term(), ...], holt_cast_delivery:attempt()) -> Request :: term().
 %% Returns whether the target is in a move, which is no reason to refuse casts.
 -callback is_moving(Address :: term()) -> boolean().
 %% For a target that acknowledges casts: returns whether they are kept after this failure.
@@ -60,5 +58,7 @@
 -callback recast(Address :: term(), Cast :: term()) -> {module(), atom(), [term()]}.
 %% Logs that casts were given up.
 -callback dropped(Address :: term(), Count :: pos_integer(), Why :: term()) -> ok.
+%% For a target that acknowledges casts: logs what a stopping node gives up of one instance.
+-callback dropped_in_stop([{Address :: term(), Count :: pos_integer()}, ...], Why :: term()) -> ok.
 
--optional_callbacks([is_outage/2]).
+-optional_callbacks([is_outage/2, dropped_in_stop/2]).

@@ -139,9 +139,12 @@ ask(Entity, Stream) ->
 
 -spec request(address(), holt_entity_outbox:kind(), holt_entity_protocol:operation()) ->
     holt_target:result().
-request({Type, Id}, Kind, Operation) ->
-    Address = {holt_entity_config:renamed(Type, Kind), Id},
-    holt_target_entity:deliver(Address, Operation, ?ATTEMPT_MS).
+request(Entity, Kind, Operation) ->
+    holt_target_entity:deliver(current_address(Entity, Kind), Operation, ?ATTEMPT_MS).
+
+-spec current_address(address(), holt_entity_outbox:kind()) -> address().
+current_address({Type, Id}, Kind) ->
+    {holt_entity_config:renamed(Type, Kind), Id}.
 
 %%--------------------------------------------------------------------
 %% A courier
@@ -188,8 +191,10 @@ step(Event, #data{courier = Courier} = Data) ->
 execute({deliver, Delivery}, Data) ->
     %% An earlier callback may have cast without a change.
     _ = await_unsaved(Data#data.entity, Data#data.receiver, holt_deadline:timeout_ms(infinity)),
-    case request(Data#data.receiver, Data#data.kind, {stream, Delivery}) of
+    Receiver = current_address(Data#data.receiver, Data#data.kind),
+    case holt_target_entity:offer(Receiver, Delivery, ?ATTEMPT_MS) of
         {ok, {_Pid, Reply}} -> step({result, Reply}, Data);
+        again -> step({result, again}, Data);
         {_ExitOrInvalid, Why} -> step({result, {error, Why}}, Data)
     end;
 execute(close, Data) ->

@@ -5,7 +5,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([event/5, notice/3, failed/3, dropped/4, no_alarms/2, cast_failed/4]).
+-export([event/5, notice/3, failed/3, dropped/4, dropped_in_stop/3, no_alarms/2, cast_failed/4]).
 -export([alarm_paused/5, context_failed/4]).
 -export([status/2, not_synchronized/2, killed/3, shared_table/1]).
 
@@ -129,6 +129,21 @@ dropped(Name, Id, Count, Why) ->
                 meta(Name, Id, #{})
             ),
     ok.
+
+%% @doc Logs the total, which the rate limit would hide.
+-spec dropped_in_stop(module(), [{Id :: term(), Count :: pos_integer()}, ...], term()) -> ok.
+dropped_in_stop(Name, [{First, _} | _] = Counts, Why) ->
+    ?LOG_ERROR(
+        "holt: entity type ~ts: gave up delivering ~b casts to ~b entities, such as ~ts: ~ts",
+        [
+            holt_log:instance(Name),
+            lists:sum([Count || {_, Count} <- Counts]),
+            length(Counts),
+            subject(Name, First),
+            explain(Why)
+        ],
+        meta(Name, First, #{})
+    ).
 
 -spec cast_failed(Sender :: Address, Receiver :: Address, Why :: term(), Figures :: map()) ->
     ok
@@ -301,7 +316,9 @@ explain({crashed, {{call_cycle, Path}, _}}) when is_list(Path) ->
 explain(receiver_restarts) ->
     "the casts of other senders keep stopping the receiver";
 explain(queue_full) ->
-    "its queue is full and makes no progress";
+    "its queue is full and makes no progress, or this node has too many casts for its type";
+explain(node_stops) ->
+    "this node stops, and no other takes them (node_stops)";
 explain({crashed, {Reason, [{_, _, _, _} | _] = Stack}}) ->
     Elixir = 'Elixir.Exception',
     %% Where Elixir runs, its kernel is loaded, but that module may not be yet.

@@ -297,6 +297,7 @@ await(What) ->
         {holt_entity_delivery, _} = Message when HasCouriers -> Message;
         {holt_entity_delivery, _, process, _, _} = Message when HasCouriers -> Message;
         {holt_entity_sandbox, _, process, _, _} = Message when HasCouriers -> Message;
+        {'$gen_cast', {holt_entity, received, _}} = Message when What =:= casts -> Message;
         {?MODULE, turn} = Message when What =:= room -> Message;
         {holt_entity_places, granted, _} = Message when What =:= room -> Message;
         {'$gen_call', _, Request} = Message when
@@ -526,8 +527,8 @@ effect({emit, {failed, {outcome_unknown, _}}} = Effect, Data) ->
 effect({emit, {failed, Why}} = Effect, #data{carrier = Carrier} = Data) ->
     ok = perform(Effect, Data),
     Data#data{carrier = holt_entity_carrier:note_result({error, Why}, Carrier)};
-effect({ask_for_place, Kind}, #data{config = Config} = Data) ->
-    Data#data{question = holt_entity_places:ask(Config, Kind)};
+effect({ask_for_place, Kind}, #data{config = Config, key = Key} = Data) ->
+    Data#data{question = holt_entity_places:ask(Config, {Kind, Key})};
 effect(leave_place, #data{config = Config} = Data) ->
     ok = holt_entity_places:leave(Config),
     Data#data{question = none};

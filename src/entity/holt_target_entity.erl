@@ -8,10 +8,10 @@
 
 -behaviour(holt_target).
 
--export([request/4, request/5, deliver/3, return_ticket/2, abandon/2, await_exit/4]).
+-export([request/4, request/5, deliver/3, offer/3, return_ticket/2, abandon/2, await_exit/4]).
 -export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
 -export([confirms_casts/0, cast_request/2, is_moving/1, instance/1]).
--export([is_outage/2, recast/2, dropped/3]).
+-export([is_outage/2, recast/2, dropped/3, dropped_in_stop/2]).
 
 -export_type([options/0, receipt/0]).
 
@@ -33,7 +33,7 @@
 -type receipt() :: {pid(), holt_entity_row:ticket()} | none.
 
 -define(ARE_CASTS(Kind), (Kind =:= casts orelse Kind =:= stream)).
-%% The operations of deliver/3.
+%% The operations of deliver/3 and offer/3.
 -define(IS_INTERNAL(Kind), (Kind =:= stream orelse Kind =:= audit)).
 
 -record(request, {
@@ -128,12 +128,22 @@ after_casts(_Caller, Callee, Ms) ->
     ok = holt_entity_context:send_earlier(Callee, Ms),
     holt_deadline:left(Deadline).
 
-%% @doc Delivers stored casts, a close, an audit or a repair.  The result has the entity's process
-%% and its reply.
+%% @doc Delivers a close, an audit or a repair.  The result has the entity's process and its reply.
 -spec deliver(address(), holt_entity_protocol:operation(), non_neg_integer()) ->
     holt_target:result().
 deliver(Entity, Operation, Ms) ->
     holt_call:run({?MODULE, Entity}, #request{operation = Operation, ticket = none}, Ms).
+
+%% @doc Like {@link deliver/3}, for stored casts.  Returns `again' if they have waited at an entity
+%% that has then stopped or moved.
+-spec offer(address(), holt_entity_streams:delivery(), non_neg_integer()) ->
+    holt_target:result() | again.
+offer(Entity, Delivery, Ms) ->
+    Request = #request{operation = {stream, Delivery}, ticket = none},
+    case holt_call:offer({?MODULE, Entity}, Request, Ms) of
+        {alive, _Late} -> again;
+        Result -> Result
+    end.
 
 -spec proxy(Sender :: pid()) -> pid() | none.
 proxy(Sender) when Sender =:= self() -> none;
@@ -299,7 +309,7 @@ send(Pid, Request, Deadline) ->
 message(Pid, _Entity, #request{operation = {Kind, _}} = Request, _, _) when ?ARE_CASTS(Kind) ->
     Ms = holt_deadline:timeout_ms(infinity),
     Repeat = Request#request{confirm = holt_entity_retry:is_unsure(Request#request.history)},
-    {call, envelope(Pid, Repeat, holt_deadline:new(Ms), Ms), Ms};
+    {casts, envelope(Pid, Repeat, holt_deadline:new(Ms), Ms)};
 message(Pid, _Entity, Request, Deadline, Ms) ->
     {call, envelope(Pid, Request, Deadline, Ms)}.
 
@@ -407,9 +417,11 @@ give_up(#request{history = History}) ->
 confirms_casts() ->
     true.
 
--spec cast_request([term(), ...], holt_target:ticket() | none) -> #request{}.
-cast_request(Messages, Ticket) ->
-    History = holt_entity_retry:of_casts(Ticket, os:system_time(millisecond)),
+-spec cast_request([term(), ...], holt_cast_delivery:attempt()) -> #request{}.
+cast_request(Messages, none) ->
+    #request{operation = {casts, Messages}, ticket = none};
+cast_request(Messages, {Ticket, IsRepeat}) ->
+    History = holt_entity_retry:new(IsRepeat),
     #request{operation = {casts, Messages}, ticket = Ticket, history = History}.
 
 %% An entity does not move: it is passivated, which is quick.
@@ -440,3 +452,7 @@ recast({Type, Id}, Message) -> {holt_entity, cast, [Type, Id, Message]}.
 -spec dropped(address(), pos_integer(), term()) -> ok.
 dropped(_Entity, _Count, {crashed, _}) -> ok;
 dropped({Type, Id}, Count, Why) -> holt_entity_log:dropped(Type, Id, Count, Why).
+
+-spec dropped_in_stop([{address(), pos_integer()}, ...], term()) -> ok.
+dropped_in_stop([{{Type, _}, _} | _] = Counts, Why) ->
+    holt_entity_log:dropped_in_stop(Type, [{Id, Count} || {{_, Id}, Count} <- Counts], Why).

@@ -90,11 +90,18 @@ earlier(Alarm, Ms) -> min(Alarm, Ms).
 %% @doc Keeps a blank row while the callers of these tickets may repeat their calls.
 -spec keep_for([holt_entity_row:ticket()], Now :: integer(), row()) -> row().
 keep_for([_ | _] = Tickets, Now, #{marks := #{blank := true} = Marks} = Row) ->
-    {Deadline, _} = lists:max(Tickets),
-    Until = min(Deadline, Now + ?REPLY_MS_MAX),
+    Until = lists:max([last_repeat(Ticket, Now) || Ticket <- Tickets]),
     Row#{marks := Marks#{kept => max(Until, maps:get(kept, Marks, 0))}};
 keep_for(_Tickets, _Now, Row) ->
     Row.
+
+%% Casts are repeated also after their deadline.
+-spec last_repeat(holt_entity_row:ticket(), Now :: integer()) -> integer().
+last_repeat({Deadline, _} = Ticket, Now) ->
+    case holt_cast_ticket:origin(Ticket) of
+        {ok, _Node} -> Now + ?REPLY_MS_MAX;
+        error -> min(Deadline, Now + ?REPLY_MS_MAX)
+    end.
 
 -spec is_expired(row(), ExpireMs :: timeout(), Now :: integer()) -> boolean().
 is_expired(_Row, infinity, _Now) ->

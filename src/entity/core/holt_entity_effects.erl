@@ -6,7 +6,7 @@
 
 -export([add/2, append/2, prepend/2, wait/3, flush/2, new_run/3, run/3]).
 -export([reply/3, refuse/3, refuse_all/3, waiter/4]).
--export([job/2, submit/3, answer/4, save/4, remove/3]).
+-export([job/2, submit/3, acquire/2, answer/4, save/4, remove/3]).
 -export([set_timer/3, cancel_timer/2, take_timers/1, arm_alarm/1, alarm_in/1, touch/1]).
 
 -export_type([timer/0, release/0]).
@@ -123,6 +123,12 @@ submit(Job, Releases, #machine{state = State, saves = Saves, effects = Effects} 
     {Numbered, Sent} = holt_entity_saves:submit(Job, Before, Saves),
     Effect = {store, Numbered, Releases},
     {Numbered#job.number, Machine#machine{saves = Sent, effects = [Effect | Effects]}}.
+
+%% @doc Waits for the row, and for a new token.
+-spec acquire(#request{}, #machine{}) -> #machine{}.
+acquire(Request, Machine) ->
+    {Number, Sent} = submit((job(Request, Machine))#job{operation = acquire}, [], Machine),
+    Sent#machine{waits = {load, Number}}.
 
 %% @doc Sends replies and releases once the state that they rest on is stored.
 -spec answer([waiter()], [release()], #request{}, #machine{}) -> #machine{}.

@@ -15,12 +15,13 @@
 %%   {holt, inbox}     =>  {1 bsl 48, 1}
 %% '''
 %%
-%% The second entry makes release 0.4.0 challenge every stream too.
+%% The second entry makes release 0.4.0 challenge every stream too.  The inbox also keeps
+%% {@link holt_last_batches}, which does the same job for ordinary casts.
 -module(holt_entity_inbox).
 
 -export([new/0, from_entries/1, to_entries/1]).
 -export([admit/4, challenge/4, challenge_of/2, applied/3, close/2, without_challenges/1]).
--export([streams/1, count/1, is_expecting/2]).
+-export([streams/1, count/1, is_expecting/2, batches/1, set_batches/2]).
 
 -export_type([inbox/0, proof/0]).
 
@@ -35,6 +36,7 @@
 -record(inbox, {
     streams = #{} :: #{{stream, stream()} => {reply, Last :: non_neg_integer()}},
     has_received = false :: boolean(),
+    batches = none :: holt_last_batches:batches(),
     %% These are not stored.
     challenges = #{} :: #{stream() => proof()},
     challenged_ms = 0 :: integer()
@@ -48,7 +50,7 @@ new() ->
 
 -spec from_entries(map()) -> inbox().
 from_entries(Entries) ->
-    maps:fold(fun from_entry/3, #inbox{}, Entries).
+    maps:fold(fun from_entry/3, #inbox{batches = holt_last_batches:from_entries(Entries)}, Entries).
 
 -spec from_entry(Key :: term(), Value :: term(), inbox()) -> inbox().
 from_entry({stream, Stream}, {reply, Last}, Inbox) when is_integer(Last) ->
@@ -62,8 +64,20 @@ from_entry(_Key, _Value, Inbox) ->
     Inbox.
 
 -spec to_entries(inbox()) -> map().
-to_entries(#inbox{streams = Streams, has_received = false}) -> Streams;
-to_entries(#inbox{streams = Streams}) -> Streams#{?GUARD => {1 bsl 48, 1}}.
+to_entries(#inbox{streams = Streams, has_received = HasReceived, batches = Batches}) ->
+    Entries = maps:merge(Streams, holt_last_batches:to_entries(Batches)),
+    case HasReceived of
+        true -> Entries#{?GUARD => {1 bsl 48, 1}};
+        false -> Entries
+    end.
+
+-spec batches(inbox()) -> holt_last_batches:batches().
+batches(#inbox{batches = Batches}) ->
+    Batches.
+
+-spec set_batches(holt_last_batches:batches(), inbox()) -> inbox().
+set_batches(Batches, Inbox) ->
+    Inbox#inbox{batches = Batches}.
 
 %% @doc Returns the last applied number of a stream whose casts may be handled.
 -spec admit(stream(), proof(), StreamsMax :: pos_integer(), inbox()) ->

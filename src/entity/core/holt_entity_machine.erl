@@ -138,6 +138,7 @@
     | {send, holt_entity_outbox:casts()}
     | {stop, Reason :: term()}
     | {pause | await_casts, UntilMs :: integer()}
+    | save_receipts
     | tidy
     | terminate
     | exit.
@@ -179,9 +180,9 @@ take_effects(#machine{effects = Effects} = Machine) ->
     {Machine#machine{effects = []}, lists:reverse(Effects)}.
 
 %% @doc Returns what the entity waits for before it takes its next message.  It always takes the
-%% writer's answers and its timer.  For `casts' it also takes its couriers' reports, and for `room'
-%% deliveries, their turns and their places as well.  An exit signal, `part' or `move' ends the
-%% waits for `load' and `room'.
+%% writer's answers and its timer.  For `casts' it also takes its couriers' reports and returned
+%% tickets, and for `room' reports, deliveries, their turns and their places.  An exit signal,
+%% `part' or `move' ends the waits for `load' and `room'.
 -spec awaits(machine()) -> nothing | store | load | casts | room | exit.
 awaits(#machine{waits = none}) -> nothing;
 awaits(#machine{waits = {load, _}}) -> load;
@@ -352,7 +353,7 @@ expired(idle, #machine{used_ms = UsedMs, state = State, now = #now{ms = Now}} = 
     Ms = idle_ms(Machine),
     case {holt_entity_state:is_restored(State) andalso UsedMs + Ms > Now, is_busy(Machine)} of
         {true, _} -> holt_entity_effects:set_timer(idle, UsedMs + Ms - Now, Machine);
-        {false, true} -> holt_entity_effects:set_timer(idle, busy_ms(Machine), Machine);
+        {false, true} -> look_again(busy_ms(Machine), Machine);
         {false, false} -> holt_entity_stop:stop({shutdown, idle}, Machine)
     end.
 
@@ -364,11 +365,24 @@ idle_ms(#machine{config = #{idle_ms := Ms}, state = State}) ->
     end.
 
 %% A wait for the store may be that of a plain message, which must not keep the entity active.  A
-%% load, a deferred reply and stored casts can take long.
+%% load and a deferred reply can take long.
 -spec busy_ms(machine()) -> timeout().
 busy_ms(#machine{waits = {flush, _}}) -> ?BUSY_MS;
 busy_ms(#machine{waits = {check, _, _}}) -> ?BUSY_MS;
 busy_ms(Machine) -> max(idle_ms(Machine), ?BUSY_MS).
+
+%% Thousands of entities may wait for hours, for a place or for their stored casts.  They have no
+%% timer meanwhile.
+-spec look_again(timeout(), machine()) -> machine().
+look_again(Ms, #machine{parking = Parking} = Machine) ->
+    case Parking =/= unused orelse holt_entity_streams:has_unsent(Machine) of
+        true -> Machine;
+        false -> holt_entity_effects:set_timer(idle, Ms, Machine)
+    end.
+
+-spec rest(machine()) -> machine().
+rest(#machine{timers = #{idle := _}} = Machine) -> Machine;
+rest(Machine) -> look_again(busy_ms(Machine), Machine).
 
 -spec arm_idle(machine()) -> machine().
 arm_idle(Machine) ->
@@ -442,7 +456,7 @@ next_task(#machine{parting = Reason, deferred = Deferred} = Machine) when
     advance(holt_entity_stop:stop(Reason, Machine#machine{parting = none}));
 next_task(Machine) ->
     case next_set_aside(any, Machine) of
-        {none, Next} -> Next;
+        {none, Next} -> rest(Next);
         {Request, Next} -> advance(serve(Request, Next))
     end.
 
@@ -475,7 +489,7 @@ when_saved(await_save, Machine) ->
 when_saved({send, Casts}, Machine) ->
     add({cast, Casts}, add({emit, casts_not_stored}, Machine));
 when_saved(reload, Machine) ->
-    acquire(#request{operation = wake}, Machine);
+    holt_entity_effects:acquire(#request{operation = wake}, Machine);
 when_saved({stop, Reason}, #machine{phase = starting} = Machine) ->
     holt_entity_stop:not_loaded({init_stopped, Reason}, Machine);
 when_saved({stop, Reason}, Machine) ->
@@ -534,16 +548,10 @@ load(#request{origin = Origin} = Request, #machine{config = Config} = Machine) -
     case holt_entity_admission:decide(Origin, Full) of
         run ->
             Admitted = Request#request{is_admitted = true, is_checked = true},
-            prepend([Admitted], acquire(Request, Machine));
+            prepend([Admitted], holt_entity_effects:acquire(Request, Machine));
         refuse ->
             overloaded(Request, Machine)
     end.
-
--spec acquire(#request{}, machine()) -> machine().
-acquire(Request, Machine) ->
-    Job = (holt_entity_effects:job(Request, Machine))#job{operation = acquire},
-    {Number, Sent} = holt_entity_effects:submit(Job, [], Machine),
-    Sent#machine{waits = {load, Number}}.
 
 -spec loaded(holt_writer_copy:result(), machine()) -> machine().
 loaded({loaded, Data, _Ms}, #machine{state = none} = Machine) ->
@@ -553,8 +561,8 @@ loaded(cancelled, #machine{state = none, agenda = [Request | Later]} = Machine) 
 loaded(overloaded, #machine{state = none, agenda = [Request | Later]} = Machine) ->
     overloaded(Request, Machine#machine{agenda = Later});
 %% The entity has removed its row.  If it finds one again, another copy has written that.
-loaded({loaded, none, _Ms}, Machine) ->
-    Machine;
+loaded({loaded, none, _Ms}, #machine{state = State} = Machine) ->
+    Machine#machine{state = holt_entity_state:reloaded(State)};
 loaded({loaded, _Data, _Ms}, Machine) ->
     stored({error, fenced}, 0, Machine);
 loaded(cancelled, Machine) ->
@@ -634,7 +642,15 @@ due_first(#request{operation = alarm} = Request, #machine{state = State} = Machi
 due_first(Request, Machine) ->
     case holt_entity_parking:may_run(Request, Machine) of
         true -> yield_to_due(Request, Machine);
-        false -> holt_entity_parking:park(Request, Machine)
+        false -> park_casts(Request, Machine)
+    end.
+
+%% A repeat that needs no handler needs no place.  Its receipt might not outlast the wait for one.
+-spec park_casts(#request{}, machine()) -> machine().
+park_casts(#request{ticket = Ticket} = Request, #machine{state = State} = Machine) ->
+    case holt_entity_state:receipt(Ticket, State) of
+        new -> holt_entity_parking:park(Request, Machine);
+        _Known -> perform(Request, Machine)
     end.
 
 -spec yield_to_due(#request{}, machine()) -> machine().
@@ -923,11 +939,13 @@ delete(#request{operation = Operation} = Request, #machine{state = State} = Mach
     commit(#outcome{reply = {reply, Reply}, value = Value, is_deleted = true}, Request, Machine).
 
 %% The poller has found the row due.  If the entity has work with it, the reply says how long it can
-%% do without another such request.
+%% do without another such request.  A stored cast that waits for a place needs the blank row, on
+%% which the proof of its stream rests.
 -spec wake(#request{}, machine()) -> machine().
 wake(Request, #machine{state = State, now = #now{unix_ms = Now}} = Machine) ->
     IsNeedless =
-        holt_entity_state:is_needless(Now, State) andalso not holt_entity_streams:is_busy(Machine),
+        holt_entity_state:is_needless(Now, State) andalso Machine#machine.parking =:= unused andalso
+            not holt_entity_streams:is_busy(Machine),
     case {holt_entity_effects:alarm_in(Machine), is_expired(Machine), IsNeedless} of
         {0, _, _} ->
             due_first(Request#request{operation = alarm}, Machine);

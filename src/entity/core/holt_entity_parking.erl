@@ -58,7 +58,7 @@ park(Request, Machine) ->
 
 -spec enqueue(#request{}, #machine{}) -> #machine{}.
 enqueue(Request, #machine{parking = #parking{requests = Requests} = Parking} = Machine) ->
-    Unchecked = Request#request{is_checked = false, yielded = none},
+    Unchecked = Request#request{is_checked = false, yielded = none, place = none},
     Longer = Machine#machine{parking = Parking#parking{requests = queue:in(Unchecked, Requests)}},
     holt_entity_effects:touch(note_tickets(Request, Longer)).
 
@@ -104,8 +104,28 @@ next(#machine{parking = #parking{place = Place, requests = Requests} = Parking} 
             HasAlarm = Parking#parking.has_alarm andalso kind(Request) =/= alarm,
             Using = #parking{requests = Rest, has_alarm = HasAlarm, place = used},
             Next = note_tickets(Request, Machine#machine{parking = Using}),
-            {Request#request{place = granted}, Next}
+            IsRepeat = fun(Other) -> is_repeat(Request, Other) end,
+            {Request#request{place = granted}, unpark(IsRepeat, none, Next)}
     end.
+
+%% If the sender has moved or lost its connection, its first attempt still has the earlier turn.
+%% The repeat follows at once to get the answer, and waits again only if it has further casts.
+-spec is_repeat(#request{}, #request{}) -> boolean().
+is_repeat(#request{batch = #batch{stream = Stream}, ticket = Ticket}, Other) ->
+    case Other of
+        #request{batch = #batch{stream = Stream}, ticket = Ticket} -> true;
+        #request{} -> false
+    end;
+is_repeat(_Alarm, _Other) ->
+    false.
+
+-spec unpark(fun((#request{}) -> boolean()), Place :: none | exempt, #machine{}) -> #machine{}.
+unpark(IsChosen, Place, #machine{parking = Parking, agenda = Agenda} = Machine) ->
+    {Chosen, Others} = lists:partition(IsChosen, queue:to_list(Parking#parking.requests)),
+    Machine#machine{
+        parking = Parking#parking{requests = queue:from_list(Others)},
+        agenda = Agenda ++ [Request#request{place = Place} || Request <- Chosen]
+    }.
 
 -spec kind(#request{}) -> alarm | cast.
 kind(#request{operation = alarm}) -> alarm;
@@ -122,13 +142,8 @@ granted(Machine) ->
 -spec hurry([waiting()], #machine{}) -> #machine{}.
 hurry(_Waiting, #machine{parking = unused} = Machine) ->
     Machine;
-hurry(Waiting, #machine{parking = Parking, agenda = Agenda} = Machine) ->
-    IsAwaited = fun(Request) -> lists:member(source(Request), Waiting) end,
-    {Awaited, Others} = lists:partition(IsAwaited, queue:to_list(Parking#parking.requests)),
-    Machine#machine{
-        parking = Parking#parking{requests = queue:from_list(Others)},
-        agenda = Agenda ++ [Request#request{place = exempt} || Request <- Awaited]
-    }.
+hurry(Waiting, Machine) ->
+    unpark(fun(Request) -> lists:member(source(Request), Waiting) end, exempt, Machine).
 
 -spec source(#request{}) -> waiting() | none.
 source(#request{operation = {stream, {Stream, _, _, _}}}) ->

@@ -25,20 +25,23 @@
 
 %% @doc Returns what is known of an earlier attempt of a request.
 -spec find(ticket(), row()) -> holt_entity_row:receipt() | new | expired.
-find({Deadline, _} = Ticket, #{receipts := Receipts, horizon := Horizon}) ->
+find({Deadline, _} = Ticket, #{receipts := Receipts, horizon := Horizon, inbox := Inbox}) ->
     case Receipts of
         #{Ticket := Receipt} -> Receipt;
-        #{} when Deadline =< Horizon -> expired;
-        #{} -> new
+        #{} when Deadline > Horizon -> new;
+        #{} -> holt_last_batches:find(Ticket, holt_entity_inbox:batches(Inbox))
     end.
 
 %% @doc Adds receipts, and removes those that have expired.  The horizon stays before the deadline
-%% of a ticket that is waiting, which would otherwise be refused when its turn comes.
+%% of a ticket that is waiting, since release 0.6.0 would otherwise refuse its repeat.
 -spec add(receipts(), UnixMs :: integer(), Waiting :: integer() | none, row()) -> row().
-add(New, Now, Waiting, #{receipts := Old, horizon := Horizon} = Row) ->
+add(New, Now, Waiting, #{receipts := Old, horizon := Horizon, inbox := Inbox} = Row) ->
     Limit = min(Now - ?SKEW_MS, Waiting),
     Expired = [Ticket || {Deadline, _} = Ticket <- maps:keys(Old), Deadline < Limit],
+    Earlier = holt_entity_inbox:batches(Inbox),
+    Batches = holt_last_batches:add(maps:with(Expired, Old), Horizon, Now, Earlier),
     Row#{
+        inbox := holt_entity_inbox:set_batches(Batches, Inbox),
         receipts := maps:merge(maps:without(Expired, Old), New),
         horizon := lists:max([Horizon | [Deadline || {Deadline, _} <- Expired]])
     }.

@@ -10,7 +10,7 @@
 -export([value/1, set_value/2, set_row/2, alarms/1, set_alarms/3, change/3, clear/1, fill/3]).
 -export([set_waiting/2, set_fields/2, index/3, indexed/2]).
 -export([reserved/1, removed/1, encode/5, encode_again/5, stored_due/1, mark_untidy/1]).
--export([surely_fits/2, without_base/1]).
+-export([surely_fits/2, without_base/1, has_token/1, reloaded/1, has_unsaved_receipts/1]).
 -export([receipt/2, remember/3, forget/3, outbox/1, set_outbox/2, inbox/1, set_inbox/2]).
 
 -export_type([state/0, fields/0]).
@@ -22,12 +22,15 @@
     value :: term(),
     %% The last row that was loaded or saved, after migration and less what is no longer needed.
     row :: holt_entity_row:row(),
-    stored :: no | loaded | {saved, holt_store:due()},
+    %% `removed' lasts until the entity has another token.
+    stored :: no | removed | loaded | {saved, holt_store:due()},
     %% The stored row has something that should not stay there.
     is_untidy = false :: boolean(),
     fields = unknown :: fields(),
     %% The earliest deadline among the tickets of casts that wait for a place.
     waiting = none :: integer() | none,
+    %% The tickets of casts whose receipts are neither in the store nor returned.
+    unsaved = #{} :: #{holt_entity_row:ticket() => []},
     base = holt_entity_patch:no_base() :: holt_entity_patch:base()
 }).
 
@@ -64,7 +67,10 @@ is_restored(none) -> false.
 
 %% @doc Returns whether the store has a row, if only a blank one, or will after the pending writes.
 -spec is_stored(state()) -> boolean().
-is_stored(#state{stored = Stored}) -> Stored =/= no.
+is_stored(#state{stored = Stored}) -> Stored =/= no andalso Stored =/= removed.
+
+-spec has_token(state()) -> boolean().
+has_token(#state{stored = Stored}) -> Stored =/= removed.
 
 -spec is_untidy(state()) -> boolean().
 is_untidy(#state{is_untidy = IsUntidy} = State) -> IsUntidy andalso is_stored(State).
@@ -173,20 +179,28 @@ reserved(State) ->
 -spec removed(state()) -> state().
 removed(State) ->
     Inbox = holt_entity_inbox:without_challenges(inbox(State)),
-    set_inbox(Inbox, State#state{stored = no, is_untidy = false}).
+    set_inbox(Inbox, State#state{stored = removed, is_untidy = false}).
+
+%% @doc Notes that the entity has a token again, after it has removed its row.
+-spec reloaded(state()) -> state().
+reloaded(State) ->
+    State#state{stored = no}.
 
 %% @doc Returns the row to write, with these receipts.  Its casts may take it beyond
 %% `state_bytes_max', up to `row_bytes_max'.
 -spec encode(receipts(), Id :: term(), UnixMs :: integer(), config(), state()) ->
     {ok, holt_writer_row:row(), holt_store:due(), state()} | {error, too_large()}.
 encode(Receipts, Id, Now, #{expire_ms := ExpireMs} = Config, State) ->
-    Kept = holt_entity_due:keep_for(maps:keys(Receipts), Now, State#state.row),
+    Tickets = maps:keys(Receipts) ++ maps:keys(State#state.unsaved),
+    Kept = holt_entity_due:keep_for(Tickets, Now, State#state.row),
     Added = holt_entity_receipts:add(Receipts, Now, State#state.waiting, Kept),
     Row = holt_entity_due:stamp(ExpireMs, Now, Added),
     case patch_or_fit(Row, Receipts, Config, State#state.base) of
         {ok, Data, Base} ->
             Due = holt_entity_due:of_row(Row, Id, Now, Config),
-            Saved = State#state{row = Row, stored = {saved, Due}, is_untidy = false, base = Base},
+            Saved = State#state{
+                row = Row, stored = {saved, Due}, is_untidy = false, unsaved = #{}, base = Base
+            },
             {ok, Data, Due, Saved};
         {error, Why} ->
             {error, Why}
@@ -227,12 +241,20 @@ fit(#{outbox := Outbox} = Row, Receipts, #{state_bytes_max := Max} = Config) ->
 
 -spec fit_with_casts(holt_entity_row:row(), receipts(), config()) ->
     {ok, binary()} | {error, too_large()}.
-fit_with_casts(Row, Receipts, #{state_bytes_max := Max, row_bytes_max := RowMax}) ->
+fit_with_casts(#{inbox := Inbox} = Row, Receipts, Config) ->
+    #{state_bytes_max := Max, row_bytes_max := RowMax} = Config,
+    HasBatches = holt_entity_inbox:batches(Inbox) =/= none,
     Bare = holt_entity_receipts:encode(holt_entity_row:without_casts(Row), Receipts, Max),
     case {Bare, holt_entity_receipts:encode(Row, Receipts, RowMax)} of
-        {{too_large, Bytes}, _} -> {error, {state_too_large, Bytes, Max}};
-        {_, {too_large, Bytes}} -> {error, {backlog_too_large, Bytes, RowMax}};
-        {_, {ok, Data}} -> {ok, Data}
+        {{too_large, Bytes}, _} ->
+            {error, {state_too_large, Bytes, Max}};
+        %% The horizon alone still keeps any cast from being applied twice.
+        {_, {too_large, _}} when HasBatches ->
+            fit(Row#{inbox := holt_entity_inbox:set_batches(none, Inbox)}, Receipts, Config);
+        {_, {too_large, Bytes}} ->
+            {error, {backlog_too_large, Bytes, RowMax}};
+        {_, {ok, Data}} ->
+            {ok, Data}
     end.
 
 %% @doc Returns true only if the row is within both limits, without encoding its casts.
@@ -274,7 +296,15 @@ set_waiting(Tickets, State) ->
 remember(none, _Count, State) ->
     State;
 remember(Ticket, Count, #state{row = #{receipts := Receipts} = Row} = State) ->
-    State#state{row = Row#{receipts := Receipts#{Ticket => {reply, Count}}}}.
+    State#state{
+        row = Row#{receipts := Receipts#{Ticket => {reply, Count}}},
+        unsaved = (State#state.unsaved)#{Ticket => []}
+    }.
+
+%% @doc Returns whether only this copy knows of casts that their sender may repeat.
+-spec has_unsaved_receipts(state()) -> boolean().
+has_unsaved_receipts(#state{unsaved = Unsaved}) ->
+    map_size(Unsaved) > 0.
 
 %% @doc Leaves a receipt or a closed stream out of the next write.
 -spec forget(Ticket, UnixMs :: integer(), state()) -> state() when
@@ -288,7 +318,11 @@ forget(Ticket, Now, #state{row = #{receipts := Receipts} = Row, is_untidy = WasU
     case maps:take(Ticket, Receipts) of
         {Receipt, Others} ->
             IsWorth = holt_entity_receipts:is_worth_a_write(Ticket, Receipt, Now),
-            State#state{row = Row#{receipts := Others}, is_untidy = WasUntidy orelse IsWorth};
+            State#state{
+                row = Row#{receipts := Others},
+                is_untidy = WasUntidy orelse IsWorth,
+                unsaved = maps:remove(Ticket, State#state.unsaved)
+            };
         error ->
             State
     end.

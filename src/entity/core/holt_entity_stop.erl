@@ -2,6 +2,10 @@
 %% @private
 %% @doc How {@link holt_entity_machine} stops: it waits a moment for its casts, tidies its row,
 %% waits for the writer, runs `terminate/2' and exits.
+%%
+%% Casts that change nothing cost no write, as long as their sender returns its ticket.  A sender
+%% that stops or loses its connection does not, and has them repeated.  So the entity also waits a
+%% moment for its tickets, and stores the receipts of those that do not come.
 -module(holt_entity_stop).
 
 -export([stop/2, exit_with/2, fail/2, store_failed/2, not_loaded/2, wind_down/3]).
@@ -15,6 +19,8 @@
 -define(FENCED_MS, 100).
 %% A stopping entity waits so long for its casts.  Those that take longer stay in its row.
 -define(STOP_MS, 200).
+%% It tries so long to store its receipts.
+-define(RECEIPTS_MS, 2000).
 
 -type machine() :: #machine{}.
 
@@ -22,6 +28,8 @@
 -spec store_failed(holt_entity:failure(), machine()) -> machine().
 store_failed(_Why, #machine{phase = {stopping, _}, state = none} = Machine) ->
     Machine;
+store_failed(Why, #machine{phase = {stopping, _}, waits = {load, _}} = Machine) ->
+    store_failed(Why, Machine#machine{waits = none});
 store_failed(Why, #machine{phase = {stopping, _}} = Machine) ->
     add({emit, {failed, Why}}, Machine);
 store_failed(Why, #machine{phase = Phase, state = State} = Machine) when
@@ -76,7 +84,7 @@ stop(Reason, #machine{deferred = Deferred, phase = Phase, now = #now{ms = Now}} 
     Last = [terminate || Phase =/= starting] ++ [exit],
     (add({used, false}, refuse_all(Calls, {outcome_unknown, stopped}, Paused)))#machine{
         phase = {stopping, Reason},
-        agenda = [{await_casts, Now + ?STOP_MS}, tidy | Last],
+        agenda = [{await_casts, Now + ?STOP_MS}, reload, save_receipts, tidy | Last],
         waits = none,
         after_save = holt_entity_after_save:release(Machine#machine.after_save),
         deferred = #{},
@@ -89,8 +97,19 @@ stop(Reason, #machine{deferred = Deferred, phase = Phase, now = #now{ms = Now}} 
 wind_down({pause, Until} = Task, _Reason, Machine) ->
     wait_until(Until, Task, Machine);
 wind_down({await_casts, Until} = Task, _Reason, Machine) ->
-    case can_write(Machine) andalso holt_entity_streams:moving_bytes(Machine) > 0 of
+    HasCasts = can_write(Machine) andalso holt_entity_streams:moving_bytes(Machine) > 0,
+    case HasCasts orelse has_unsaved_receipts(Machine) of
         true -> wait_until(Until, Task, Machine);
+        false -> Machine
+    end;
+wind_down(reload, _Reason, #machine{state = State} = Machine) ->
+    case has_unsaved_receipts(Machine) andalso not holt_entity_state:has_token(State) of
+        true -> reload(Machine);
+        false -> Machine
+    end;
+wind_down(save_receipts, _Reason, #machine{state = State} = Machine) ->
+    case has_unsaved_receipts(Machine) andalso holt_entity_state:has_token(State) of
+        true -> holt_entity_streams:save_again([], [], receipts_request(), Machine);
         false -> Machine
     end;
 wind_down(tidy, _Reason, #machine{state = State, now = #now{unix_ms = Now}} = Machine) ->
@@ -107,6 +126,25 @@ wind_down(Task, Reason, #machine{saves = Saves} = Machine) ->
         false when Task =:= terminate -> terminate(Reason, Machine);
         false -> add({exit, Reason}, Machine#machine{waits = exited})
     end.
+
+-spec has_unsaved_receipts(machine()) -> boolean().
+has_unsaved_receipts(#machine{state = State} = Machine) ->
+    can_write(Machine) andalso holt_entity_state:has_unsaved_receipts(State).
+
+%% The entity has removed its row.  The deleted state must not return with the receipts.
+-spec reload(machine()) -> machine().
+reload(#machine{config = #{version := Version}, state = State, saves = Saves} = Machine) ->
+    case holt_entity_saves:is_writing(Saves) of
+        true ->
+            flush(reload, Machine);
+        false ->
+            Blank = holt_entity_state:fill(undefined, Version, State),
+            holt_entity_effects:acquire(receipts_request(), Machine#machine{state = Blank})
+    end.
+
+-spec receipts_request() -> #request{}.
+receipts_request() ->
+    #request{operation = stop, class = call, ms = ?RECEIPTS_MS}.
 
 -spec wait_until(Ms :: integer(), holt_entity_machine:task(), machine()) -> machine().
 wait_until(Until, Task, #machine{now = #now{ms = Now}} = Machine) when Now < Until ->

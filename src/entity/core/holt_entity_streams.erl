@@ -21,7 +21,7 @@
 -export([enqueue/2, begin_turn/1, has_turn/1, next_delivery/1, take_deliveries/1]).
 -export([admit/2, skip/3, repeat/3, gather/2, write_gathered/2, audit/2, audited/1, is_busy/1]).
 %% The sender
--export([resume/1, report/2, tidy/4, save_again/4, answer_audit/3, moving_bytes/1]).
+-export([resume/1, report/2, tidy/4, save_again/4, answer_audit/3, has_unsent/1, moving_bytes/1]).
 -export([drop/3, throttle/1, unthrottle/1, hold/1, stalled/1]).
 
 -export_type([streams/0, delivery/0, reply/0]).
@@ -274,9 +274,8 @@ is_busy(#machine{streams = #streams{turn = Turn, audit = Audit}}) when
     true;
 is_busy(#machine{state = none}) ->
     false;
-is_busy(#machine{state = State, now = #now{ms = Now}}) ->
-    holt_entity_inbox:is_expecting(Now, holt_entity_state:inbox(State)) orelse
-        not holt_entity_outbox:is_empty(holt_entity_state:outbox(State)).
+is_busy(#machine{state = State, now = #now{ms = Now}} = Machine) ->
+    holt_entity_inbox:is_expecting(Now, holt_entity_state:inbox(State)) orelse has_unsent(Machine).
 
 %%--------------------------------------------------------------------
 %% The sender
@@ -361,6 +360,10 @@ drop(Asked, Request, #machine{state = State} = Machine) ->
             Releases = [{Stream, {skip, Last}} || {_, Stream, Last, _} <- Reports],
             save_again(Waiters, Releases, Request, lists:foldl(fun report/2, Machine, Reports))
     end.
+
+-spec has_unsent(#machine{}) -> boolean().
+has_unsent(#machine{state = State}) ->
+    State =/= none andalso not holt_entity_outbox:is_empty(holt_entity_state:outbox(State)).
 
 -spec moving_bytes(#machine{}) -> non_neg_integer().
 moving_bytes(#machine{config = #{name := Type}, id = Id, state = State}) ->

@@ -2,19 +2,26 @@
 %% @private
 %% @doc Grants a number of places to entities, in the order in which they have asked.  Each has at
 %% most one place, or one entry in the queue.
+%%
+%% An entity may stop while it waits, as when its state expires or a call crashes it.  Its entry
+%% then stays vacant for its successor, until its turn has come.
 -module(holt_place_queue).
 
 -export([new/1, ask/3, leave/2, grant/1, is_placed/2, waiting/2]).
 
--export_type([queue/0, kind/0]).
+-export_type([queue/0, kind/0, work/0]).
 
 -type kind() :: alarm | cast.
--type entry() :: {Number :: non_neg_integer(), Entity :: term(), kind()}.
+%% What an entity asks for, and the key that its successor has too.
+-type work() :: {kind(), Key :: term()}.
+-type number_in_line() :: non_neg_integer().
 
 -record(queue, {
     free :: non_neg_integer(),
-    entities = #{} :: #{term() => placed | entry()},
-    entries = gb_sets:new() :: gb_sets:set(entry()),
+    entities = #{} :: #{term() => placed | number_in_line()},
+    entries = gb_trees:empty() ::
+        gb_trees:tree(number_in_line(), {waiting, Entity :: term(), work()} | {vacant, term()}),
+    vacancies = #{} :: #{Key :: term() => number_in_line()},
     counts = #{alarm => 0, cast => 0} :: #{kind() => non_neg_integer()},
     next = 0 :: non_neg_integer()
 }).
@@ -26,13 +33,14 @@ new(Places) ->
     #queue{free = Places}.
 
 %% @doc Adds an entity that has neither a place nor an entry.
--spec ask(Entity :: term(), kind(), queue()) -> queue().
-ask(Entity, Kind, #queue{entities = Entities, entries = Entries, next = Number} = Queue) ->
-    Entry = {Number, Entity, Kind},
+-spec ask(Entity :: term(), work(), queue()) -> queue().
+ask(Entity, {Kind, Key} = Work, #queue{entities = Entities, vacancies = Vacancies} = Queue) ->
+    Number = maps:get(Key, Vacancies, Queue#queue.next),
     Longer = Queue#queue{
-        entities = Entities#{Entity => Entry},
-        entries = gb_sets:insert(Entry, Entries),
-        next = Number + 1
+        entities = Entities#{Entity => Number},
+        entries = gb_trees:enter(Number, {waiting, Entity, Work}, Queue#queue.entries),
+        vacancies = maps:remove(Key, Vacancies),
+        next = Queue#queue.next + 1
     },
     count(Kind, 1, Longer).
 
@@ -41,26 +49,37 @@ ask(Entity, Kind, #queue{entities = Entities, entries = Entries, next = Number} 
 leave(Entity, #queue{entities = Entities, free = Free} = Queue) ->
     case maps:take(Entity, Entities) of
         {placed, Others} -> Queue#queue{entities = Others, free = Free + 1};
-        {Entry, Others} -> remove(Entry, Queue#queue{entities = Others});
+        {Number, Others} -> vacate(Number, Queue#queue{entities = Others});
         error -> Queue
+    end.
+
+%% Two copies of an entity leave only one vacancy.
+-spec vacate(number_in_line(), queue()) -> queue().
+vacate(Number, #queue{entries = Entries, vacancies = Vacancies} = Before) ->
+    {{waiting, _, {Kind, Key}}, Others} = gb_trees:take(Number, Entries),
+    Queue = count(Kind, -1, Before),
+    case Vacancies of
+        #{Key := _} ->
+            Queue#queue{entries = Others};
+        #{} ->
+            Vacant = gb_trees:update(Number, {vacant, Key}, Entries),
+            Queue#queue{entries = Vacant, vacancies = Vacancies#{Key => Number}}
     end.
 
 %% @doc Gives the free places to the first entities in the queue, and returns those.
 -spec grant(queue()) -> {Granted :: [term()], queue()}.
 grant(#queue{free = Free, entities = Entities, entries = Entries} = Queue) ->
-    case Free > 0 andalso not gb_sets:is_empty(Entries) of
-        true ->
-            {_, Entity, _} = First = gb_sets:smallest(Entries),
+    case Free > 0 andalso not gb_trees:is_empty(Entries) andalso gb_trees:take_smallest(Entries) of
+        {_, {waiting, Entity, {Kind, _}}, Later} ->
             Placed = Queue#queue{free = Free - 1, entities = Entities#{Entity := placed}},
-            {Others, Last} = grant(remove(First, Placed)),
+            {Others, Last} = grant(count(Kind, -1, Placed#queue{entries = Later})),
             {[Entity | Others], Last};
+        {_, {vacant, Key}, Later} ->
+            Vacancies = maps:remove(Key, Queue#queue.vacancies),
+            grant(Queue#queue{entries = Later, vacancies = Vacancies});
         false ->
             {[], Queue}
     end.
-
--spec remove(entry(), queue()) -> queue().
-remove({_, _, Kind} = Entry, #queue{entries = Entries} = Queue) ->
-    count(Kind, -1, Queue#queue{entries = gb_sets:delete(Entry, Entries)}).
 
 -spec count(kind(), -1 | 1, queue()) -> queue().
 count(Kind, Change, #queue{counts = Counts} = Queue) ->

@@ -93,10 +93,10 @@ place_outlives_no_holder(_Config) ->
     [ok] = results([spawn_call(fun() -> holt_entity:stop(?E, stopped) end)]),
     await_waiting(2),
     exit(Holder, kill),
-    {crashes, Crashing} = received(running),
-    Crashing ! crash,
     {stopped, Stopped} = received(running),
     Stopped ! go,
+    {crashes, Crashing} = received(running),
+    Crashing ! crash,
     {x, Repeated} = received(running),
     Repeated ! go.
 

@@ -8,6 +8,7 @@
 
 -export([search/2, run/1]).
 -export([now/0, clocks/1, at/3, setting/1, has_fault/1, is_troubled/1, note_trouble/1]).
+-export([note_work/1]).
 -export([is_graceful/0, nodes/0, takers/0, is_alive/1, is_frozen/1]).
 -export([freeze/1, id/0, between/2, chance/1, one_of/1, delay/0, fetch/2, update/3, trace/2]).
 
@@ -22,6 +23,7 @@
 %% The map may lose changes if a node freezes or two copies run.
 -define(SQL_FAULTS, [freeze, store, slow, outage, second_copy]).
 -define(FOCUSES, [
+    waiting, deploys,
     batches, batches, streams, streams, outage, backlog, senders, parting, herd, hot,
     alarms, erasure
 ]).
@@ -109,7 +111,7 @@ draw_settings() ->
         concurrency => one_of([infinity, infinity, infinity, 1, 2]),
         is_postgres => Store =:= postgres
     },
-    focus(hd([one_of(?FOCUSES) || Store =/= map, chance(48)] ++ [none]), #{
+    focus(draw_focus(Store), #{
         config => Config,
         store => Store,
         load => [call, call, retry, retry, confirm, confirm, casts, casts, info, other],
@@ -129,6 +131,9 @@ draw_settings() ->
         delays => [50, 2000, 15000, 100000],
         drops => 75,
         outages => [1000, 10000, 10000, 70000],
+        %% What the handler of a cast takes besides, and how long another entity keeps a place.
+        cast_ms => [0],
+        other_job_ms => [0],
         slow_ms => one_of([30, 200, 700, 1500]),
         callback_ms => [0, 0, 0, 0, 0, 1, 5, 30, 300],
         %% How far messages lead to further ones, and the percentages of some things that they do.
@@ -142,6 +147,13 @@ draw_settings() ->
         operator => one_of([none, none, none, none, none, none, prompt, patient]),
         poison => 15
     }).
+
+draw_focus(Store) ->
+    case {Store, os:getenv("SIM_FOCUS")} of
+        {map, false} -> one_of([deploys | lists:duplicate(19, none)]);
+        {_, false} -> hd([one_of(?FOCUSES) || chance(60)] ++ [none]);
+        {_, Name} -> list_to_atom(Name)
+    end.
 
 faults(map) -> ?FAULTS;
 faults(_Sql) -> ?FAULTS ++ ?SQL_FAULTS.
@@ -174,6 +186,43 @@ focus(streams, #{config := Config, faults := Faults} = Settings) ->
         delays := [2000, 100000],
         drops := 40,
         rate := 20
+    };
+%% Casts that wait for hours, behind other entities or slow handlers, through any fault.
+focus(waiting, #{config := Config, faults := Faults} = Settings) ->
+    LoadMs = one_of([200000, 600000, 7200000]),
+    Places = one_of([1, 1, 1, infinity]),
+    Settings#{
+        config := Config#{
+            concurrency := Places,
+            sandbox := false,
+            state_bytes_max := 1048576,
+            row_bytes_max := 16000000
+        },
+        load := [casts, casts, casts, retry, retry, other_job, other_job],
+        acts := between(10, 20),
+        entities := between(1, 4),
+        stateful := one_of([1, infinity]),
+        depth := one_of([0, 0, 1]),
+        alarms := 0,
+        operator := none,
+        cast_ms := one_of([[0, 0, 300, 70000, 150000] | [[0, 300] || Places =:= 1]]),
+        other_job_ms := [40000, LoadMs div 2],
+        load_ms := LoadMs,
+        faults_ms := LoadMs + 100,
+        faults := [one_of([kill, stop, crash]) | Faults -- [slow]]
+    };
+%% The same with only graceful stops.
+focus(deploys, Settings) ->
+    LoadMs = one_of([1000, 1000, 300000]),
+    #{config := Config} = Waiting = focus(waiting, Settings),
+    Waiting#{
+        config := Config#{expire_ms := infinity},
+        changes := 30,
+        cast_ms := [0, 300, 3000],
+        other_job_ms := [LoadMs div 2],
+        load_ms := LoadMs,
+        faults_ms := LoadMs + 100,
+        faults := [stop, stop, passivation]
     };
 %% Alarms that fall due in an outage.
 focus(outage, #{config := Config} = Settings) ->
@@ -298,13 +347,17 @@ loop() ->
     end,
     get(is_over) =:= true orelse loop().
 
+%% The time for the rest of the work begins after the last slow handler.
+note_work(Ms) ->
+    Ms >= ?FULL_MS andalso update(work_ms, 0, fun(Until) -> max(Until, now() + Ms) end).
+
 await_rest() ->
     Left = [frozen || lists:any(fun is_frozen/1, nodes())] ++ holt_sim_check:unfinished(),
-    Ms = now() - setting(faults_ms),
+    Ms = now() - max(setting(faults_ms), fetch(work_ms, 0)),
     case Left =:= [] orelse (Ms > ?FULL_MS andalso holt_sim_check:is_full()) of
         true -> put(is_over, true);
         false when Ms > ?DRAIN_MS -> error({violation, {never_finished, Left}});
-        false -> at(max(500, Ms div 4), world, fun await_rest/0)
+        false -> at(max(500, abs(Ms) div 4), world, fun await_rest/0)
     end.
 
 %%--------------------------------------------------------------------
@@ -349,7 +402,8 @@ note_trouble(Ms) ->
     update(trouble_ms, 0, fun(Until) -> max(Until, now() + Ms) end).
 
 is_graceful() ->
-    setting(faults) -- [stop, passivation, members] =:= [] andalso setting(operator) =:= none.
+    lists:usort(setting(faults)) -- [stop, passivation, members] =:= [] andalso
+        setting(operator) =:= none.
 
 inject() ->
     Fault = one_of([passivation | setting(faults)]),
@@ -366,8 +420,10 @@ inject(clock, Node) ->
     put({skew, Node}, one_of([-1, 1]) * one_of([300, 8000, 90000]));
 inject(passivation, Node) ->
     holt_sim_entity:shut_down(Node, [{stop, shutdown}, {part, 50}, {move, 5000}, make_way]),
-    %% Calls of all entities seem to wait for their stored casts.
-    Senders = [{entity, {sim, Entity}} || Entity <- lists:seq(1, setting(entities))],
+    %% Calls of some nodes and entities seem to wait for their casts.
+    Senders =
+        [{node, holt_sim_client:node_name(Other)} || Other <- nodes(), chance(40)] ++
+            [{entity, {sim, Entity}} || Entity <- lists:seq(1, setting(entities)), chance(60)],
     [holt_sim_entity:post(Copy, {hurry, Senders}) || Copy <- holt_sim_entity:on(one_of(nodes()))];
 inject(crash, Node) ->
     note_trouble(0),
@@ -379,15 +435,19 @@ inject(lag, Node) ->
 inject(_OfEachMessage, _Node) ->
     ok.
 
-%% A node that stops passivates its entities, finishes its requests, and leaves its map to an heir.
+%% A node that stops passivates its entities, finishes its calls, and leaves its map and its casts
+%% to an heir.
 leave(stop, Node) ->
     put(leaving, Node),
     holt_sim_entity:shut_down(Node, [{part, 5000}]),
     setting(store) =:= map orelse holt_sim_store:abandon(Node),
     IsIdle = holt_sim_entity:on(Node) =:= [] andalso holt_sim_client:open_requests(Node) =:= 0,
     case IsIdle andalso holt_sim_map:has_heir(Node) of
-        true -> leave(kill, Node);
-        false -> at(one_of([20, 1000]), world, fun() -> leave(stop, Node) end)
+        true ->
+            holt_sim_queue:pass_on(Node),
+            leave(kill, Node);
+        false ->
+            at(one_of([20, 1000]), world, fun() -> leave(stop, Node) end)
     end;
 leave(kill, Node) ->
     trace("node ~p goes", [Node]),
@@ -406,6 +466,7 @@ freeze(Node) ->
         false ->
             trace("node ~p freezes", [Node]),
             put({frozen, Node}, []),
+            holt_sim_client:frozen(Node),
             Ms = one_of([100, 3000, 20000, 200000]),
             note_trouble(Ms),
             at(Ms, world, fun() -> thaw(Node) end)

@@ -20,6 +20,7 @@
     holt_sim_overload,
     holt_sim_replies,
     holt_sim_casts,
+    holt_sim_waiting,
     holt_sim_schedule,
     holt_sim_places
 ]).
@@ -74,6 +75,7 @@ concluded(#result{id = Id} = Result, Copy, Effects) ->
         [] ->
             HasChanged = holt_sim_states:accepted(Result, Copy, Effects),
             holt_sim_turns:accepted(Result, Copy),
+            holt_sim_waiting:accepted(Result, Copy),
             holt_sim_stops:accepted(Result, Copy),
             holt_sim_overload:accepted(Result, Copy, Effects),
             holt_sim_replies:accepted(Result, Copy, Effects),
@@ -97,6 +99,7 @@ unfinished() ->
     #{expire_ms := ExpireMs} = holt_sim:setting(config),
     Rows = [holt_sim_states:row(Data) || {_, Data, _} <- holt_sim_store:rows()],
     [{casts, Ids} || [_ | _] = Ids <- [holt_sim_casts:unapplied()]] ++
+        [{queued, Place} || Place <- holt_sim_waiting:places()] ++
         [requests || Node <- holt_sim:nodes(), holt_sim_client:open_requests(Node) > 0] ++
         [{copy, Copy} || Copy <- holt_sim_entity:unfinished()] ++
         [outbox || #{outbox := Outbox} <- Rows, not holt_entity_outbox:is_empty(Outbox)] ++

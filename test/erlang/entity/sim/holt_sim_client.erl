@@ -3,18 +3,27 @@
 %% holt_entity_retry decides what becomes of a failed attempt.
 -module(holt_sim_client).
 
--export([act/0, call/4, offer/4, repair/2]).
--export([reply/2, down/2, open_requests/1]).
+-export([act/0, call/4, offer/5, repair/2]).
+-export([reply/2, down/2, frozen/1, open_requests/1, node_name/1]).
 
 -import(holt_sim, [at/3, between/2, fetch/2, one_of/1, update/3]).
 
 -include("entity/core/holt_entity.hrl").
 
 -define(CALL_MS, 5000).
--define(KEEP_MS, 60000).
 -define(NEVER_MS, (1 bsl 32)).
 
--record(call, {node, entity, request, then, deadline, history, is_offer, pause_ms = 4}).
+-record(call, {
+    node,
+    entity,
+    request,
+    then,
+    deadline,
+    history = holt_entity_retry:new(),
+    pause_ms = 4,
+    sent_ms,
+    has_seen_life = false
+}).
 
 %%--------------------------------------------------------------------
 %% Load
@@ -27,6 +36,8 @@ act() ->
 act(casts, Node, Entity) ->
     Senders = [{user, Node, between(1, 3)} || _ <- lists:seq(1, between(1, 4))],
     [holt_sim_queue:cast(Node, From, Entity, holt_sim_handler:new_message()) || From <- Senders];
+act(other_job, Node, _Entity) ->
+    holt_sim_places:occupy(Node);
 act(info, _Node, Entity) ->
     Request = #request{operation = {info, holt_sim_handler:new_message()}},
     holt_sim_entity:post(holt_sim_entity:place(Entity), {request, Request});
@@ -89,45 +100,58 @@ unix_ms(Node) ->
 
 %% Calls `Then' with `{ok, Reply}' or `{exit, Why}'.
 call(Node, Entity, Request, Then) ->
-    start(#call{node = Node, entity = Entity, request = Request, then = Then, is_offer = false}).
+    start(#call{node = Node, entity = Entity, request = Request, then = Then}).
 
-%% Also calls it with `no_room', if the entity has refused casts of which it has applied none.
-offer(Node, Entity, Request, Then) ->
-    start(#call{node = Node, entity = Entity, request = Request, then = Then, is_offer = true}).
+%% Also calls it with `no_room' or `alive', as holt_call:offer/3 does.
+offer(Node, Entity, Request, IsRepeat, Then) ->
+    History = holt_entity_retry:new(IsRepeat),
+    start(#call{node = Node, entity = Entity, request = Request, then = Then, history = History}).
 
 start(#call{node = Node, request = #request{origin = Origin} = Request, then = Then} = Call) ->
-    Ms = hd([?KEEP_MS || Origin =:= cast] ++ [?CALL_MS]),
+    Ms = hd([holt_cast_delivery:courier_ms() || Origin =:= cast] ++ [?CALL_MS]),
     IsUsers = Request#request.class =:= call,
     IsUsers andalso count(Node, 1),
     Finish = fun(Result) -> IsUsers andalso count(Node, -1), Then(Result) end,
-    History =
-        case Origin of
-            cast -> holt_entity_retry:of_casts(Request#request.ticket, unix_ms(Node));
-            _ -> holt_entity_retry:new()
-        end,
-    attempt(Call#call{then = Finish, deadline = holt_sim:now() + Ms, history = History}).
+    attempt(Call#call{then = Finish, deadline = holt_sim:now() + Ms}).
 
 count(Node, Step) ->
     update({requests, Node}, 0, fun(Count) -> Count + Step end).
 
 open_requests(Node) ->
-    fetch({requests, Node}, 0) + holt_sim_queue:count(Node).
+    fetch({requests, Node}, 0).
 
-attempt(#call{deadline = Deadline, history = History, then = Then} = Call) ->
+attempt(#call{deadline = Deadline, then = Then} = Call) ->
     case Deadline - holt_sim:now() of
         Ms when Ms > 0 -> send(Ms, Call);
-        _ -> Then(holt_entity_retry:give_up(History))
+        _ -> Then(late(Call))
     end.
+
+late(#call{request = #request{origin = Origin}, history = History} = Call) ->
+    case {Call#call.has_seen_life, Origin} of
+        {true, cast} -> {alive, holt_entity_retry:give_up(History)};
+        {true, stored_cast} -> {ok, again};
+        _ -> holt_entity_retry:give_up(History)
+    end.
+
+%% An entity tells the nodes of ordinary casts apart by their couriers' pids.
+caller(Node, cast) ->
+    <<131, Name/binary>> = term_to_binary(node_name(Node)),
+    binary_to_term(<<131, 88, Name/binary, 0:64, 1:32>>);
+caller(Node, _Origin) ->
+    Node.
+
+node_name(Node) ->
+    list_to_atom(integer_to_list(Node rem 1000) ++ "@sim").
 
 %% A cast waits in a mailbox as long as its entity lives.
 send(Left, #call{node = Node, entity = Entity, request = Request} = Call) ->
     #request{origin = Origin} = Request,
     Ms = hd([?NEVER_MS || Origin =:= cast orelse Origin =:= stored_cast] ++ [Left]),
     {Copy, Ref} = {holt_sim_entity:place(Entity), holt_sim:id()},
-    put({pending, Ref}, {Copy, Call}),
+    put({pending, Ref}, {Copy, Call#call{sent_ms = holt_sim:now()}}),
     update({callers, Copy}, [], fun(Refs) -> [Ref | Refs] end),
     Sent = Request#request{
-        from = {Node, Ref},
+        from = {caller(Node, Origin), Ref},
         ms = Ms,
         deadline = holt_sim:now() + Ms,
         confirm = Request#request.confirm orelse (Origin =:= cast andalso is_unsure(Call))
@@ -143,16 +167,15 @@ send(Left, #call{node = Node, entity = Entity, request = Request} = Call) ->
             at(between(0, 2), world, Deliver)
     end,
     Ms < ?NEVER_MS andalso at(Ms, Node, fun() -> settle(Ref, {exit, timeout}) end),
-    watch(Ref, Copy).
+    holt_sim:is_frozen(holt_sim_entity:node_of(Copy)) andalso watch(Ref, Copy).
+
+frozen(Node) ->
+    [watch(Ref, Copy) || Copy <- holt_sim_entity:on(Node), Ref <- fetch({callers, Copy}, [])].
 
 %% A caller stops waiting for a node that is silent.
 watch(Ref, Copy) ->
-    at(3000, world, fun() ->
-        case {get({pending, Ref}), holt_sim:is_frozen(holt_sim_entity:node_of(Copy))} of
-            {undefined, _} -> ok;
-            {_, true} -> settle(Ref, {exit, nodedown});
-            {_, false} -> watch(Ref, Copy)
-        end
+    at(between(1, 3000), world, fun() ->
+        holt_sim:is_frozen(holt_sim_entity:node_of(Copy)) andalso settle(Ref, {exit, nodedown})
     end).
 
 reply({_Node, Ref} = From, Reply) ->
@@ -176,7 +199,11 @@ settle(Ref, Outcome) ->
 judge({ok, Reply, Copy}, Copy, #call{request = #request{ticket = Ticket}, then = Then} = Call) ->
     Ticket =:= none orelse is_unsure(Call) orelse holt_sim_entity:post(Copy, {received, Ticket}),
     Then({ok, Reply});
-judge(Failure, _Copy, #call{request = Request, history = Before, then = Then} = Call) ->
+judge(Failure, _Copy, #call{request = Request, history = Before, then = Then} = Sent) ->
+    Ms = holt_sim:now() - Sent#call.sent_ms,
+    holt_sim_waiting:attempt_failed(Request, Failure, Ms),
+    IsAlive = holt_cast_delivery:is_sign_of_life(outcome(Failure), Ms),
+    Call = Sent#call{has_seen_life = Sent#call.has_seen_life orelse IsAlive},
     #request{operation = Operation, ticket = Ticket} = Request,
     case holt_entity_retry:judge(Failure, Operation, Ticket, Before) of
         {done, Result} -> Then(Result);
@@ -184,12 +211,15 @@ judge(Failure, _Copy, #call{request = Request, history = Before, then = Then} = 
         {_AtOnce, History} -> attempt(Call#call{history = History})
     end.
 
+outcome({error, _} = Refusal) -> {ok, Refusal};
+outcome(Exit) -> Exit.
+
 is_unsure(#call{history = History}) ->
     holt_entity_retry:is_unsure(History).
 
 pause(#call{node = Node, pause_ms = Ms, history = History, then = Then} = Call) ->
     Again = fun() -> attempt(Call#call{pause_ms = min(2 * Ms, 2000)}) end,
-    case Call#call.is_offer andalso holt_entity_retry:give_up(History) of
+    case (Call#call.request)#request.origin =:= cast andalso holt_entity_retry:give_up(History) of
         {exit, overloaded} -> Then(no_room);
         _ -> at(between(Ms div 2, Ms), Node, Again)
     end.

@@ -174,6 +174,7 @@ is_taken(_Event, nothing) -> true;
 is_taken({stored, _, _}, _What) -> true;
 is_taken(timer, _What) -> true;
 is_taken({report, _}, What) -> What =:= casts orelse What =:= room;
+is_taken({received, _}, What) -> What =:= casts;
 is_taken(audited, What) -> What =:= casts orelse What =:= room;
 is_taken(Turn, What) when Turn =:= turn; Turn =:= granted -> What =:= room;
 is_taken({request, #request{operation = {stream, _}}}, What) -> What =:= room;
@@ -274,7 +275,10 @@ execute(Effects, Id) ->
 effect({run, Run}, #copy{id = Id, node = Node} = Copy) ->
     put({copy, Id}, Copy#copy{is_busy = callback}),
     Result = holt_sim_handler:run(Run, Id),
-    at(one_of(holt_sim:setting(callback_ms)), Node, fun() -> return(Id, {returned, Result}) end);
+    CastMs = [one_of(holt_sim:setting(cast_ms)) || Run#run.callback =:= handle_cast],
+    Ms = lists:sum([one_of(holt_sim:setting(callback_ms)) | CastMs]),
+    holt_sim:note_work(Ms),
+    at(Ms, Node, fun() -> return(Id, {returned, Result}) end);
 effect({flush, #job{number = Number} = Job}, #copy{id = Id, node = Node, entity = Entity} = Copy) ->
     put({copy, Id}, Copy#copy{is_busy = {flush, Number}}),
     holt_sim_store:submit(Node, Id, Entity, Job);

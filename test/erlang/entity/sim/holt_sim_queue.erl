@@ -1,98 +1,86 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc The simulator's queues of ordinary casts, in the place of holt_outbox.  holt_cast_queue
-%% decides which casts go next.
+%% @doc The simulator's queues of ordinary casts, in the place of holt_outbox and holt_recast.
+%% holt_cast_delivery makes their decisions.
 -module(holt_sim_queue).
 
--export([cast/4, has_queued/2, count/1, are_all_held/0]).
+-export([cast/4, pass_on/1, has_queued/2, are_all_held/0]).
 
--import(holt_sim, [at/3, fetch/2, update/3]).
+-import(holt_sim, [at/3, fetch/2, one_of/1]).
 
 -include("holt_sim.hrl").
 -include("calls/core/holt_outbox.hrl").
 
--define(BATCH_BYTES, 65536).
--define(TICKET_MS, 60000).
-
--record(queue, {node, entity, casts = holt_cast_queue:new(), batch = []}).
-
 cast(Node, Sender, Entity, {Id, _} = Message) ->
     holt_sim_casts:queued(Id, Sender, Entity),
-    update({queued, Node}, [], fun(Casts) -> [{Sender, Entity} | Casts] end),
-    Queue = fetch({queue, Node, Entity}, #queue{node = Node, entity = Entity}),
-    Cast = #cast{message = Message, bytes = 1, sender = Sender, number = Id},
-    keep(Queue#queue{casts = holt_cast_queue:in(Cast, Queue#queue.casts)}),
+    add(Node, Entity, #cast{message = Message, bytes = 1, sender = Sender, number = Id}).
+
+add(Node, Entity, #cast{sender = Sender} = Cast) ->
+    [holt_sim_waiting:queued(Id, {Node, Sender, Entity}) || Id <- ids([Cast])],
+    Delivery = fetch({queue, Node, Entity}, holt_cast_delivery:new(true, holt_sim:now())),
+    put({queue, Node, Entity}, holt_cast_delivery:in(Cast, Delivery)),
     at(0, Node, fun() -> dispatch(Node, Entity) end).
 
-has_queued(Copy, Entity) ->
-    lists:member({Copy, Entity}, fetch({queued, holt_sim_entity:node_of(Copy)}, [])).
+ids(Casts) ->
+    [Id || #cast{message = Message} <- Casts, {Id, _Padding} <- unpack(Message)].
 
-count(Node) ->
-    length(fetch({queued, Node}, [])).
+unpack({?REPEAT, _Ticket, Messages}) -> Messages;
+unpack(Message) -> [Message].
+
+has_queued(Copy, Entity) ->
+    lists:member({holt_sim_entity:node_of(Copy), Copy, Entity}, holt_sim_waiting:places()).
 
 are_all_held() ->
-    IsHeld = fun({Node, {Sender, Entity}}) ->
-        holt_cast_queue:is_held(Sender, (get({queue, Node, Entity}))#queue.casts)
-    end,
-    lists:all(IsHeld, [{N, Cast} || N <- holt_sim:nodes(), Cast <- fetch({queued, N}, [])]).
+    lists:all(fun is_held/1, holt_sim_waiting:places()).
 
-keep(#queue{node = Node, entity = Entity} = Queue) ->
-    put({queue, Node, Entity}, Queue).
+is_held({Node, Sender, Entity}) -> holt_cast_delivery:is_held(Sender, get({queue, Node, Entity}));
+is_held(passed_on) -> false.
 
 dispatch(Node, Entity) ->
-    #queue{casts = Casts, batch = Batch} = Queue = get({queue, Node, Entity}),
-    IsReady = Batch =:= [] andalso holt_cast_queue:to_list(Casts) =/= [],
-    case IsReady andalso holt_cast_queue:take(?BATCH_BYTES, holt_sim:id(), holt_sim:now(), Casts) of
-        false ->
-            ok;
-        {{wait, Ms}, Rest} ->
-            keep(Queue#queue{casts = Rest}),
-            put({resume_ms, Node, Entity}, holt_sim:now() + Ms) =:= holt_sim:now() + Ms orelse
+    #now{ms = Now, unix_ms = UnixMs} = holt_sim:clocks(Node),
+    {Step, Next} =
+        holt_cast_delivery:next({Node, holt_sim:id()}, Now, UnixMs, get({queue, Node, Entity})),
+    put({queue, Node, Entity}, Next),
+    case Step of
+        {send, Messages, {Ticket, IsRepeat}} ->
+            Request = #request{operation = {casts, Messages}, origin = cast, ticket = Ticket},
+            holt_sim_client:offer(Node, Entity, Request, IsRepeat, fun(Result) ->
+                ended(result(Result), Node, Entity),
+                dispatch(Node, Entity)
+            end);
+        {wait, Ms} ->
+            put({resume_ms, Node, Entity}, Now + Ms) =:= Now + Ms orelse
                 at(Ms, Node, fun() -> dispatch(Node, Entity) end);
-        {Next, Rest} ->
-            keep(Queue#queue{casts = Rest, batch = Next}),
-            offer(Node, Entity)
+        _BusyOrEmpty ->
+            ok
     end.
 
-offer(Node, Entity) ->
-    #queue{batch = [#cast{position = Position} | _]} = get({queue, Node, Entity}),
-    #now{unix_ms = Now} = holt_sim:clocks(Node),
-    send(Node, Entity, holt_cast_ticket:new(Now + ?TICKET_MS, Position), offer).
+result({alive, {exit, Why}}) -> unless_outage(alive, Why);
+result({exit, Why}) -> unless_outage(failed, Why);
+result(CountOrNoRoom) -> CountOrNoRoom.
 
-%% Casts that may have been applied keep their ticket.
-send(Node, Entity, Ticket, How) ->
-    #queue{batch = Batch} = get({queue, Node, Entity}),
-    Messages = [Message || #cast{message = Message} <- Batch],
-    Request = #request{operation = {casts, Messages}, origin = cast, ticket = Ticket},
-    holt_sim_client:How(Node, Entity, Request, fun
-        ({ok, Count}) ->
-            end_batch(Node, Entity, Count);
-        (no_room) ->
-            end_batch(Node, Entity, held);
-        ({exit, Why}) ->
-            IsRepeat = How =:= call orelse [x || {outcome_unknown, _} <- [Why]] =/= [],
-            case holt_entity_retry:is_outage(Why) of
-                false ->
-                    Lost = hd([Messages || IsRepeat] ++ [[hd(Messages)]]),
-                    [holt_sim_replies:dropped(Id, Why) || {Id, _} <- Lost],
-                    end_batch(Node, Entity, length(Lost));
-                _Outage when IsRepeat ->
-                    send(Node, Entity, Ticket, call);
-                _Outage ->
-                    offer(Node, Entity)
-            end
+unless_outage(How, Why) ->
+    case holt_entity_retry:is_outage(Why) of
+        false -> {How, Why};
+        _ -> {outage, Why}
+    end.
+
+ended(Result, Node, Entity) ->
+    holt_sim:trace("queue of ~p for ~p: ~0P", [Node, Entity, Result, 12]),
+    {How, Gone, Next} =
+        holt_cast_delivery:ended(Result, holt_sim:now(), get({queue, Node, Entity})),
+    put({queue, Node, Entity}, Next),
+    [holt_sim_waiting:left(Id, How) || Id <- ids(Gone)].
+
+%% A node that stops interrupts its couriers, whose attempts stay where they are.
+pass_on(Node) ->
+    Entities = lists:usort([Entity || {Its, _, Entity} <- holt_sim_waiting:places(), Its =:= Node]),
+    [pass_on(Node, Entity) || Entity <- Entities].
+
+pass_on(Node, Entity) ->
+    ended({recalled, {outcome_unknown, interrupted}}, Node, Entity),
+    Casts = holt_cast_delivery:take_all(get({queue, Node, Entity})),
+    holt_sim_waiting:pass_on(Node, Entity),
+    at(one_of([1, 300, 5000]), world, fun() ->
+        {Heir, Sender} = {one_of(holt_sim:takers()), {heir, holt_sim:id()}},
+        [add(Heir, Entity, Cast#cast{sender = Sender, number = holt_sim:id()}) || Cast <- Casts]
     end).
-
-end_batch(Node, Entity, Count) ->
-    #queue{batch = [#cast{sender = Sender} | _] = Batch, casts = Casts} =
-        Queue = get({queue, Node, Entity}),
-    {Gone, Unsent} = lists:split(hd([0 || Count =:= held] ++ [Count]), Batch),
-    Rest = holt_cast_queue:put_back(Unsent, Casts),
-    Next =
-        case Count of
-            held -> holt_cast_queue:hold(Sender, holt_sim:now(), Rest);
-            0 -> Rest;
-            _ -> holt_cast_queue:passed(Sender, Rest)
-        end,
-    put({queued, Node}, get({queued, Node}) -- [{Its, Entity} || #cast{sender = Its} <- Gone]),
-    keep(Queue#queue{batch = [], casts = Next}),
-    dispatch(Node, Entity).

@@ -6,7 +6,7 @@
 -module(holt_sim_replies).
 
 -export([event/2, effect/2, accepted/3, refused/1, rests/1, deferred/1, replies/1]).
--export([sent/2, returned/2, dropped/2, finish/0]).
+-export([sent/2, returned/2, is_handled/1, finish/0]).
 
 -import(holt_sim, [fetch/2, update/3]).
 -import(holt_sim_entity, [entity_of/1]).
@@ -215,21 +215,6 @@ failed(Id, Why) ->
     IsOwn = Why =:= overloaded orelse get({has_failed, Id}) =:= true,
     ?ENSURE(IsOwn orelse not holt_sim:is_graceful(), {call_failed, Id, Why}),
     update(refused, [], fun(Ids) -> [Id | Ids] end).
-
-%% A queue gives a cast up only if a callback has failed, if the entity has stayed out of reach, or
-%% if it cannot tell whether it has the cast.
-dropped(Id, Why) ->
-    put({has_failed, Id}, true),
-    IsRight =
-        case Why of
-            {outcome_unknown, Cause} -> is_final(Cause);
-            _ -> is_final(Why)
-        end,
-    ?ENSURE(IsRight, {cast_dropped, Id, Why}).
-
-is_final({crashed, _}) -> true;
-is_final({backlog_too_large, _, _}) -> true;
-is_final(Why) -> lists:member(Why, [nodedown, killed, reply_lost, clock_skew]).
 
 finish() ->
     Stored = [Id || Id <- fetch(refused, []), get({stored_at, Id}) =/= undefined],
