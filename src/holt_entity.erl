@@ -62,14 +62,14 @@
 -export([start_link/2, child_spec/2, await_ready/1, await_ready/2]).
 -export([call/3, call/4, cast/3, whereis/2, stop/2, delete/2, delete/3]).
 %% In callbacks
--export([id/0, request_id/0, alarms/0]).
+-export([id/0, request_id/0, alarms/0, due_at/0, now/0]).
 %% Looking inside
 -export([list/1, list/2, count/1, count/2, fold/3, fold/4, peek/2, top/2]).
 -export([reindex/1]).
 %% Failing casts and alarms
 -export([stuck/1, stuck/2, retry_cast/2, discard_cast/2]).
 %% Tests
--export([allow/3, fire_alarm/2, fire_alarm/3, await_casts/1, await_casts/2]).
+-export([allow/3, fire_alarm/2, fire_alarm/3, await_casts/1, await_casts/2, advance/2]).
 
 -export_type([id/0, options/0, action/0, actions/0, alarm_time/0, failure/0, cursor/0, busy/0]).
 -export_type([listed/0, not_indexed/0, stuck/0, stuck_ref/0]).
@@ -388,6 +388,29 @@ alarms() ->
         Alarms -> Alarms
     end.
 
+%% @doc Returns the time for which the running alarm was set, in Unix milliseconds.
+%%
+%% It is the same if the alarm runs late, again after a failure, or early by {@link fire_alarm/2}.
+%% So a periodic alarm that counts from it does not drift. Raises `badarg' outside `handle_alarm'
+%% and its continuations.
+-spec due_at() -> UnixMs :: integer().
+due_at() ->
+    case holt_entity_context:due_at() of
+        none -> ?BADARG(outside_alarm, []);
+        At -> At
+    end.
+
+%% @doc Returns the time in Unix milliseconds, by the clock of alarms and expiry.
+%%
+%% Any process can call it. In a sandbox it follows {@link advance/2}, in the test, its entities and
+%% the processes that share them.
+-spec now() -> UnixMs :: integer().
+now() ->
+    case holt_entity_context:current() of
+        {_Module, Id} -> holt_sandbox_clock:read(holt_entity_sandbox:owner(Id));
+        undefined -> holt_sandbox_clock:read(holt_entity_sandbox:owner_of_caller())
+    end.
+
 %% @equiv list(Module, #{})
 -spec list(module()) -> {[id()], cursor() | none}.
 list(Module) ->
@@ -541,6 +564,21 @@ await_casts(Module) ->
 await_casts(Module, Timeout) ->
     ?ANSWER(casts_applied(running(Module), holt_deadline:timeout_ms(Timeout)), [Module, Timeout]).
 
+%% @doc Moves the clock of the calling test forward by `Ms' milliseconds, for every type with a
+%% sandbox.
+%%
+%% The alarms and expiries that fall due run in order, also those of passive entities and those that
+%% are set on the way. For each, {@link now/0} stands at its time until its continuations and casts
+%% are done or have failed. An alarm that fails runs again after its pause, by this clock.
+%% Afterwards the clock runs on. Timeouts, `idle_ms' and the pauses of failing casts keep to the
+%% real clock.
+%%
+%% Raises `badarg' if the type has no sandbox, or in an entity. The caller exits with `timeout', as
+%% in {@link call/4}, if one alarm and what follows from it take over 30 s.
+-spec advance(module(), Ms :: non_neg_integer()) -> ok.
+advance(Module, Ms) ->
+    ?RESULT(move_clock(running(Module), Ms), [Module, Ms]).
+
 %%--------------------------------------------------------------------
 %% Internal
 
@@ -673,6 +711,21 @@ casts_applied(_Config, error) ->
     {invalid, not_a_timeout};
 casts_applied(Config, Ms) ->
     holt_sandbox_waits:await_casts(holt_entity_sandbox:owner_of_caller(Config), Ms).
+
+-spec move_clock(holt_entity_config:config() | holt_nif:invalid(), Ms :: term()) ->
+    holt_target:result().
+move_clock({invalid, Cause}, _Ms) ->
+    {invalid, Cause};
+move_clock(#{sandbox := false}, _Ms) ->
+    {invalid, no_sandbox};
+move_clock(_Config, Ms) when not is_integer(Ms); Ms < 0 ->
+    {invalid, {not_a_duration, Ms}};
+move_clock(Config, Ms) ->
+    Owner = holt_entity_sandbox:owner_of_caller(Config),
+    case holt_entity_context:current() =/= undefined orelse holt_sandbox_work:is_of_entity(Owner) of
+        true -> {invalid, inside_entity};
+        false -> holt_sandbox_advance:run(Owner, Ms)
+    end.
 
 %% `Call' is the public function that does the same, with its arguments after the type.
 -spec read(module(), Call, Callbacks :: [{atom(), arity()}], Read) -> holt_target:result() when

@@ -416,6 +416,25 @@ defmodule Holt.Entity do
     end)
   end
 
+  @doc """
+  Returns the time for which the running alarm was set, in Unix milliseconds.
+
+  It is the same if the alarm runs late, again after a failure, or early by `fire_alarm/2`. So a
+  periodic alarm that counts from it does not drift. Raises outside `handle_alarm` and its
+  continuations.
+  """
+  @spec due_at() :: integer()
+  defdelegate due_at, to: :holt_entity
+
+  @doc """
+  Returns the time in Unix milliseconds, by the clock of alarms and expiry.
+
+  Any process can call it. In a sandbox it follows `advance/2`, in the test, its entities and the
+  processes that share them.
+  """
+  @spec now() :: integer()
+  defdelegate now, to: :holt_entity
+
   @doc "Returns the id of the entity whose callback is running. Raises in any other process."
   @spec id() :: id()
   defdelegate id, to: :holt_entity
@@ -576,4 +595,18 @@ defmodule Holt.Entity do
   """
   @spec await_casts(module(), timeout()) :: :ok | {:error, :timeout}
   defdelegate await_casts(module, timeout \\ 5000), to: :holt_entity
+
+  @doc """
+  Moves the clock of the calling test forward by `ms` milliseconds, for every type with a sandbox.
+
+  The alarms and expiries that fall due run in order, also those of passive entities and those that
+  are set on the way. For each, `now/0` stands at its time until its continuations and casts are
+  done or have failed. An alarm that fails runs again after its pause, by this clock. Afterwards the
+  clock runs on. Timeouts, `:idle_ms` and the pauses of failing casts keep to the real clock.
+
+  Raises if the type has no sandbox, or in an entity. The caller exits with `:timeout`, as in
+  `call/4`, if one alarm and what follows from it take over 30 s.
+  """
+  @spec advance(module(), non_neg_integer()) :: :ok
+  defdelegate advance(module, ms), to: :holt_entity
 end

@@ -54,6 +54,9 @@
     | not_a_module
     | not_an_entity
     | outside_entity
+    | outside_alarm
+    | inside_entity
+    | {not_a_duration, term()}
     | no_sandbox
     | not_an_owner
     | not_a_count
@@ -186,6 +189,7 @@ roles(holt_entity, stuck, _) -> [instance, options];
 roles(holt_entity, retry_cast, _) -> [instance, choice];
 roles(holt_entity, discard_cast, _) -> [instance, choice];
 roles(holt_entity, await_casts, _) -> [instance, choice];
+roles(holt_entity, advance, _) -> [instance, choice];
 roles(holt_entity, _, _) -> [instance, key, request, options];
 roles(holt_singleton, await, _) -> [key, choice];
 roles(holt_singleton, Function, _) when Function =:= call; Function =:= cast ->
@@ -271,6 +275,9 @@ role(not_a_callback) -> function;
 role(not_a_module) -> module;
 role(not_an_entity) -> module;
 role(outside_entity) -> general;
+role(outside_alarm) -> general;
+role(inside_entity) -> general;
+role({not_a_duration, _}) -> choice;
 role(no_sandbox) -> instance;
 role({no_store_callback, _, _, _}) -> instance;
 role(no_index) -> instance;
@@ -464,6 +471,13 @@ text(no_singleton, _) ->
     "no singleton with this id is in this node's supervision tree; add it, or check the id";
 text(outside_entity, _) ->
     "the caller is not an entity, or its callback stores nothing; call this from a handler";
+text(outside_alarm, _) ->
+    "the caller is not handling an alarm; call this from handle_alarm or its continuation, "
+    "and use now/0 elsewhere";
+text(inside_entity, _) ->
+    "the caller is an entity or works for one, and would wait for itself; call this from the test";
+text({not_a_duration, Value}, _) ->
+    io_lib:format("~ts is not a duration; pass milliseconds, an integer >= 0", [show(Value)]);
 text(not_an_owner, _) ->
     "not a pid; pass the process of the test";
 text(not_a_count, _) ->

@@ -11,6 +11,7 @@
 -export([assume/2, enter/3, leave/1, send_unsaved/1]).
 %% For the functions that a callback calls
 -export([current/0, cast/2, send_earlier/2, delete/0, request_id/0, alarms/0, extend_chain/3]).
+-export([due_at/0]).
 
 -export_type([chain/0]).
 
@@ -163,6 +164,14 @@ alarms() ->
     case get(?KEY) of
         #context{run = #run{alarm = Key, schedule = All}} -> holt_entity_schedule:named(Key, All);
         _Outside -> outside_callback
+    end.
+
+%% @doc Returns the time of the alarm that the callback handles or continues.
+-spec due_at() -> holt_store:due().
+due_at() ->
+    case get(?KEY) of
+        #context{run = #run{due_at = At}} -> At;
+        _Outside -> none
     end.
 
 %% @doc Returns the chain of a call from one entity to another, or the cycle that it would close.

@@ -91,7 +91,7 @@ stored(Config, Read, #{key := Key, due := Due}) ->
 %% @doc Returns the time up to which the state of a row that is due may have expired.
 -spec expired_ms(config()) -> integer().
 expired_ms(#{expire_ms := infinity}) -> -1;
-expired_ms(_Config) -> os:system_time(millisecond).
+expired_ms(Config) -> holt_sandbox_clock:read(holt_entity_sandbox:owner_of_caller(Config)).
 
 -spec row(config(), holt_store:key()) -> stored() | none.
 row(#{store := Store} = Config, Key) ->

@@ -8,7 +8,7 @@
 -module(holt_entity_sandbox).
 
 -export([prepare/1, scope/2, id/1, owner/1, owner_of_caller/1, callers/0, allow/2]).
--export([store/2, enter/1, is_closed/1, key_prefix/1]).
+-export([store/2, enter/1, is_closed/1, key_prefix/1, owner_of_caller/0]).
 
 -define(TAG, '$holt_sandbox').
 
@@ -46,6 +46,14 @@ hook_into_exunit() ->
 -spec owner_of_caller(holt_entity_config:config()) -> pid() | none.
 owner_of_caller(Config) ->
     owner(scope(Config, any)).
+
+%% @doc Like {@link owner_of_caller/1}, for whichever types have a sandbox on this node.
+-spec owner_of_caller() -> pid() | none.
+owner_of_caller() ->
+    case persistent_term:get(?MODULE, none) of
+        none -> none;
+        _Run -> owner_among(callers())
+    end.
 
 %% @doc Returns the calling process, and those that it works for.
 -spec callers() -> [pid(), ...].

@@ -10,6 +10,8 @@
 -compile([inline, {inline_size, 40}]).
 
 -export([make_way/1, part/3]).
+%% For the sandbox
+-export([clock_moved/1, finish_saves/1]).
 %% For holt_entity_activation
 -export([activate/4, start/2, start_link/2]).
 %% For proc_lib
@@ -40,6 +42,7 @@
     writer :: pid(),
     profile :: #profile{},
     key :: binary(),
+    sandbox :: holt_sandbox_times:times() | none,
     couriers = #{} :: holt_entity_delivery:couriers(),
     timer = none :: reference() | none,
     place = none :: holt_entity_lru:place(),
@@ -77,6 +80,18 @@ make_way(Pid) ->
 -spec part(pid(), part | move, Ms :: non_neg_integer()) -> ok.
 part(Pid, Kind, Ms) ->
     Pid ! {?MODULE, {Kind, Ms}},
+    ok.
+
+%% @doc Has an entity set the timer of its alarm again, after its test has moved the clock.
+-spec clock_moved(pid()) -> ok.
+clock_moved(Pid) ->
+    Pid ! {?MODULE, clock_moved},
+    ok.
+
+%% @doc Has an entity wait for its saves, and run `after_save/1', before its next message.
+-spec finish_saves(pid()) -> ok.
+finish_saves(Pid) ->
+    Pid ! {?MODULE, finish_saves},
     ok.
 
 %% @doc Starts an entity, and tells the caller which process has the name.  Runs in a process that
@@ -156,7 +171,8 @@ init(Name, Id) ->
     _ = monitor(process, Writer, [{tag, holt_writer}]),
     ok = holt_entity_places:watch(Config),
     Alias = alias(),
-    #now{ms = Ms, unix_ms = UnixMs} = Now = read_clocks(),
+    Sandbox = holt_sandbox_times:new({Name, Id}),
+    #now{ms = Ms, unix_ms = UnixMs} = Now = read_clocks(Sandbox),
     Identity = #{
         config => Config,
         id => Id,
@@ -173,6 +189,7 @@ init(Name, Id) ->
         writer = Writer,
         profile = holt_entity_store:profile(Store),
         key = holt_entity_key:encode(Id),
+        sandbox = Sandbox,
         survey_at = Ms
     },
     execute(Effects, Data).
@@ -253,7 +270,7 @@ take_first(
     {'$gen_call', {Caller, _}, {holt_entity, {call, Term}, none, false, Ms, At, [], none}} = Call,
     #data{debug = [], question = none} = Before
 ) when is_integer(At) ->
-    #now{ms = NowMs} = Now = read_clocks(),
+    #now{ms = NowMs} = Now = read_clocks(Before#data.sandbox),
     Data = observe(Now, Before),
     MayTakeIt =
         NowMs =< At andalso not Data#data.has_spans andalso
@@ -318,7 +335,7 @@ await(What) ->
 
 -spec take(Message :: term(), #data{}) -> #data{}.
 take({'$gen_call', _, _} = Message, Data) ->
-    Now = read_clocks(),
+    Now = read_clocks(Data#data.sandbox),
     take_call(Message, Now, observe(Now, Data));
 take({'$gen_cast', {holt_entity, received, Ticket}}, Data) ->
     step({received, Ticket}, Data);
@@ -394,7 +411,7 @@ stop_reason(Reason, _Data) ->
 
 -spec begin_work(event(), #data{}) -> #data{}.
 begin_work(Event, Data) ->
-    Now = read_clocks(),
+    Now = read_clocks(Data#data.sandbox),
     step(Event, Now, observe(Now, Data)).
 
 %% Gives the machine what has changed around it, at most once in a millisecond.
@@ -447,18 +464,30 @@ kill() ->
 %%--------------------------------------------------------------------
 %% Effects
 
--spec read_clocks() -> #now{}.
-read_clocks() ->
-    #now{ms = erlang:monotonic_time(millisecond), unix_ms = os:system_time(millisecond)}.
+-spec read_clocks(holt_sandbox_times:times() | none) -> #now{}.
+read_clocks(Sandbox) ->
+    RealMs = os:system_time(millisecond),
+    UnixMs =
+        case Sandbox of
+            none -> RealMs;
+            _ -> holt_sandbox_clock:read(holt_sandbox_times:owner(Sandbox))
+        end,
+    #now{ms = erlang:monotonic_time(millisecond), unix_ms = UnixMs, real_ms = RealMs}.
 
 -spec step(event(), #data{}) -> #data{}.
 step(Event, Data) ->
-    step(Event, read_clocks(), Data).
+    step(Event, read_clocks(Data#data.sandbox), Data).
 
 -spec step(event(), #now{}, #data{}) -> #data{}.
 step(Event, Now, #data{machine = Machine} = Data) ->
     {Next, Effects} = holt_entity_machine:step(Event, Now, Machine),
-    execute(Effects, Data#data{machine = Next}).
+    execute(Effects, note_times(Data#data{machine = Next})).
+
+-spec note_times(#data{}) -> #data{}.
+note_times(#data{sandbox = none} = Data) ->
+    Data;
+note_times(#data{sandbox = Sandbox, machine = Machine} = Data) ->
+    Data#data{sandbox = holt_sandbox_times:update(Machine, Sandbox)}.
 
 -spec execute([holt_entity_machine:effect()], #data{}) -> #data{}.
 execute([], Data) ->

@@ -3,7 +3,7 @@
 %% @doc Makes a test wait for the background work of its entities ({@link holt_sandbox_work}).
 -module(holt_sandbox_waits).
 
--export([around/3, await_casts/2]).
+-export([around/3, await_casts/2, await_tried/2]).
 
 -define(CALL_MS, 1000).
 
@@ -25,7 +25,17 @@ around(Type, Id, Request) ->
             _ = element(1, Result) =:= ok andalso await_effects({Type, Id}, Owner, Stamp),
             Result;
         false ->
-            Request()
+            Result = Request(),
+            ok = note_call({Type, Id}, Owner),
+            Result
+    end.
+
+%% The clock must not move on while the continuation of this request runs.
+-spec note_call(address(), Owner :: pid()) -> ok.
+note_call({_Type, Id} = Entity, Owner) ->
+    case holt_sandbox_clock:is_held(Owner) of
+        true -> holt_sandbox_work:note(Id, {called, Entity});
+        false -> ok
     end.
 
 -spec await_effects(address(), Owner :: pid(), Stamp :: pos_integer()) -> ok | {error, timeout}.
@@ -38,6 +48,18 @@ await_effects(Entity, Owner, Stamp) ->
 -spec await_casts(Owner :: pid(), Ms :: non_neg_integer()) -> ok | {error, timeout}.
 await_casts(Owner, Ms) ->
     await(Owner, 0, applied, holt_deadline:new(Ms)).
+
+%% @doc Waits until all casts and due alarms of a test, and those that they lead to, have run or
+%% failed.
+-spec await_tried(Owner :: pid(), Ms :: non_neg_integer()) -> ok | {error, timeout}.
+await_tried(Owner, Ms) ->
+    Deadline = holt_deadline:new(Ms),
+    Result = await(Owner, 0, tried, Deadline),
+    %% The wait for a continuation ends at the deadline without an error.
+    case holt_deadline:left(Deadline) of
+        0 -> {error, timeout};
+        _ -> Result
+    end.
 
 -spec await(Owner :: pid(), Stamp :: non_neg_integer(), goal(), holt_deadline:deadline()) ->
     ok | {error, timeout}.
@@ -66,17 +88,24 @@ await_one({{alarm, {Type, Id} = Entity}, _} = Noted, Owner, _Goal, Deadline) ->
         {exit, timeout} ->
             false;
         _RunOrFailed ->
-            ok = holt_sandbox_work:done(Owner, Noted),
-            await_idle(Entity, Deadline) =:= ok
+            await_done(Entity, Noted, Owner, Deadline)
     end;
+await_one({{called, Entity}, _} = Noted, Owner, _Goal, Deadline) ->
+    await_done(Entity, Noted, Owner, Deadline);
 await_one({{queued, {Sender, Receiver}}, _} = Noted, Owner, _Goal, Deadline) ->
     case await_queue(Sender, Receiver, holt_deadline:left(Deadline)) of
         ok ->
-            ok = holt_sandbox_work:done(Owner, Noted),
-            await_idle(Receiver, Deadline) =:= ok;
+            await_done(Receiver, Noted, Owner, Deadline);
         timeout ->
             false
     end.
+
+%% The note stays through the continuations, since another process of the test may wait for it too.
+-spec await_done(address(), noted(), Owner :: pid(), holt_deadline:deadline()) -> true.
+await_done(Entity, Noted, Owner, Deadline) ->
+    ok = await_idle(Entity, Deadline),
+    ok = holt_sandbox_work:done(Owner, Noted),
+    true.
 
 %% The sender's node may have stopped.
 -spec await_queue(Sender :: pid(), Receiver :: address(), Ms :: non_neg_integer()) -> ok | timeout.
@@ -88,10 +117,11 @@ await_queue(Sender, Receiver, Ms) ->
     end.
 
 %% An entity takes a system message only when it has no continuation left.  Unlike a request, that
-%% does not cancel its timeout.
+%% does not cancel its timeout.  The save of the last continuation may still be under way, though.
 -spec await_idle(address(), holt_deadline:deadline()) -> ok.
 await_idle({Type, Id}, Deadline) ->
     Pid = holt_nif:whereis(Type, Id),
+    _ = is_pid(Pid) andalso holt_entity_server:finish_saves(Pid),
     try is_pid(Pid) andalso sys:statistics(Pid, get, holt_deadline:left(Deadline)) of
         _ -> ok
     catch

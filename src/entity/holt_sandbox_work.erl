@@ -4,26 +4,31 @@
 %% Ecto's sandbox takes the connection back is logged as an error.
 %%
 %% The table is on the test's node.  A process notes the work that it causes before it replies, so a
-%% waiter that has seen one piece end finds the next.
+%% waiter that has seen one piece end finds the next.  The table also has the test's clock, and the
+%% times at which further work is due.
 -module(holt_sandbox_work).
 
 %% For entities and couriers
--export([new_table/0, note/2, forget/2]).
+-export([new_table/0, note/2, forget/2, times/1, clock/1]).
 %% For the test
 -export([stamp/0, noted_since/2, done/2, is_of_entity/1, await_exits/1, await_exit/2]).
+-export([entities/1, next_due/2, set_clock/2]).
 %% For other nodes
 -export([insert/2, delete/2, since/2]).
 
--export_type([noted/0]).
+-export_type([noted/0, due/0]).
 
 -define(EXIT_MS, 5000).
 
 -type address() :: holt_entity_outbox:address().
 %% `queued': ordinary casts in their node's queue.  `alarm': one that was due when it was set.
+%% `called': an entity that another has called, which may have a continuation left.
 -type work() ::
     {entity | courier, pid()}
     | {queued, {Sender :: pid(), Receiver :: address()}}
-    | {alarm, address()}.
+    | {alarm | called, address()}
+    | due().
+-type due() :: {due, UnixMs :: integer(), address()}.
 -type noted() :: {work(), Stamp :: pos_integer()}.
 
 -spec new_table() -> ok.
@@ -48,17 +53,54 @@ done(Owner, Noted) ->
 %% @doc Returns the casts and alarms that were noted after a stamp, and the stamp to ask with next.
 -spec noted_since(Owner :: pid(), Stamp) -> {[noted()], Stamp} when Stamp :: non_neg_integer().
 noted_since(Owner, Stamp) ->
-    on_node_of(Owner, since, [Owner, Stamp], {[], Stamp}).
+    on_node_of(Owner, {?MODULE, since}, [Owner, Stamp], {[], Stamp}).
+
+%% @doc Returns the times that are noted for an entity of a test, the earliest first.
+-spec times(address()) -> [integer()].
+times({_Type, Id} = Entity) ->
+    Owner = holt_entity_sandbox:owner(Id),
+    Select = [{{{Owner, {due, '$1', '$2'}}, '_'}, [{'=:=', '$2', {const, Entity}}], ['$1']}],
+    in_table_of(Owner, select, Select, []).
+
+%% @doc Returns what is due next among all entities of a test.
+-spec next_due(Owner :: pid(), After :: due() | first) -> due() | none.
+next_due(Owner, first) ->
+    next_due(Owner, {due, -1, {none, none}});
+next_due(Owner, After) ->
+    case in_table_of(Owner, next, {Owner, After}, none) of
+        {Owner, {due, _, _} = Due} -> Due;
+        _OtherOrEnd -> none
+    end.
+
+-spec entities(Owner :: pid()) -> [pid()].
+entities(Owner) ->
+    in_table_of(Owner, select, [{{{Owner, {entity, '$1'}}, '_'}, [], ['$1']}], []).
+
+-spec clock(Owner :: pid()) -> holt_sandbox_clock:setting().
+clock(Owner) ->
+    case in_table_of(Owner, lookup, {Owner, clock}, []) of
+        [{_, Setting}] -> Setting;
+        [] -> {ahead, 0}
+    end.
+
+-spec set_clock(Owner :: pid(), holt_sandbox_clock:setting()) -> ok.
+set_clock(Owner, Setting) ->
+    true = in_table_of(Owner, insert, {{Owner, clock}, Setting}, true),
+    ok.
+
+-spec in_table_of(pid(), Function :: atom(), Argument :: term(), Default :: term()) -> term().
+in_table_of(Owner, Function, Argument, Default) ->
+    on_node_of(Owner, {ets, Function}, [?MODULE, Argument], Default).
 
 -spec update(Owner :: pid() | none, insert | delete, work() | noted()) -> ok.
 update(none, _Function, _Work) -> ok;
-update(Owner, Function, Work) -> on_node_of(Owner, Function, [Owner, Work], ok).
+update(Owner, Function, Work) -> on_node_of(Owner, {?MODULE, Function}, [Owner, Work], ok).
 
 %% A courier may outlive the application, or the test's node.
--spec on_node_of(pid(), Function :: atom(), Arguments :: list(), Default :: term()) -> term().
-on_node_of(Pid, Function, Arguments, Default) ->
+-spec on_node_of(pid(), {module(), atom()}, Arguments :: list(), Default :: term()) -> term().
+on_node_of(Pid, {Module, Function}, Arguments, Default) ->
     try
-        erpc:call(node(Pid), ?MODULE, Function, Arguments)
+        erpc:call(node(Pid), Module, Function, Arguments)
     catch
         error:_ -> Default
     end.
@@ -102,8 +144,7 @@ is_of_entity(Owner) ->
 await_exits(Owner) ->
     Deadline = holt_deadline:new(?EXIT_MS),
     try
-        Entities = ets:select(?MODULE, [{{{Owner, {entity, '$1'}}, '_'}, [], ['$1']}]),
-        _ = [await_exit(Pid, Deadline) || Pid <- Entities],
+        _ = [await_exit(Pid, Deadline) || Pid <- entities(Owner)],
         ets:match_delete(?MODULE, {{Owner, '_'}, '_'})
     of
         true -> ok

@@ -87,6 +87,23 @@ defmodule Holt.EntitySandboxTest do
     defp add(cart, item), do: %{cart | items: [item | cart.items]}
   end
 
+  defmodule Meter do
+    use Holt.Entity, expire_ms: :timer.hours(24)
+
+    def init(_id), do: {:ok, 0}
+    def handle_call(:start, _from, count), do: {:reply, :ok, count, {:alarm, :timer.hours(1)}}
+
+    def handle_continue(:finish, 2), do: {:noreply, 3}
+    def after_save(count), do: send(hd(Process.get(:"$callers")), {count, Holt.Entity.now()})
+
+    def handle_alarm(2), do: {:noreply, 2, {:continue, :finish}}
+
+    def handle_alarm(count) do
+      Cart.cast(1, {:add, Holt.Entity.now() - Holt.Entity.due_at()})
+      {:noreply, count + 1, {:alarm, {:at, Holt.Entity.due_at() + :timer.hours(1)}}}
+    end
+  end
+
   setup_all do
     db = Holt.TestDatabase.start()
     :persistent_term.put(Repo, db)
@@ -226,6 +243,40 @@ defmodule Holt.EntitySandboxTest do
     assert Cart.fire_alarm(1) == :ok
     assert Cart.call(1, :items) == [:reminder]
     assert Cart.fire_alarm(1) == {:error, :no_alarm}
+  end
+
+  test "tests that run together advance their own clocks, on their own connections" do
+    start_supervised!(
+      {Meter, store: {Holt.Store.Postgres, repo: Repo}, sandbox: true, settle_ms: 1}
+    )
+
+    tests =
+      for hours <- [0, 1, 26, 27] do
+        as_test(fn ->
+          began = Holt.Entity.now()
+          :ok = Meter.call(1, :start)
+          :ok = Meter.stop(1)
+          :ok = Holt.Entity.advance(Cart, :timer.hours(hours))
+          assert div(Task.await(Task.async(&Holt.Entity.now/0)) - began, :timer.hours(1)) == hours
+          {Meter.peek(1), Meter.count(), Cart.call(1, :items, retry: true)}
+        end)
+      end
+
+    assert Enum.map(tests, &result/1) ==
+             [{{:ok, 0}, 1, []}, {{:ok, 1}, 1, [0]}, {{:ok, 3}, 1, [0, 0]}, {:error, 0, [0, 0]}]
+
+    assert :ets.lookup(Repo, :refused) == []
+  end
+
+  test "the clock waits for the save of an alarm's continuation" do
+    Repo.checkout()
+    store = {Holt.Store.Postgres, repo: Repo}
+    start_supervised!({Meter, store: store, sandbox: true, settle_ms: 1})
+    :ok = Meter.call(1, :start)
+    :ok = Holt.Entity.advance(Meter, :timer.hours(4))
+    assert_received {1, first}
+    assert_received {3, last}
+    assert last - first == :timer.hours(2)
   end
 
   # The rest of the guide's block is Ecto's own set-up, for which Repo.checkout/0 stands.

@@ -70,9 +70,10 @@ defmodule Holt.TutorialTest do
   end
 
   test "the reminder comes 30 seconds before the deadline, and leaves the lot open", %{id: id} do
-    :ok = open(:later, ms: 40_000)
-    :ok = open(id, ms: 30_050)
-    assert_receive {:lot, %{status: :open, last_call: true}}
+    :ok = open(:later, ms: 3_660_000)
+    :ok = open(id)
+    :ok = Holt.Entity.advance(Lot, :timer.hours(1) - :timer.seconds(30))
+    assert_received {:lot, %{status: :open, last_call: true}}
     assert {_pid, %{last_call: false}} = Lot.call(:later, :read)
     assert Lot.call(id, {:bid, "ann", 110}) == :ok
   end
@@ -113,8 +114,7 @@ defmodule Holt.TutorialTest do
   test "a charge that crashes is stuck until it is discarded", %{id: id} do
     :ok = open(id)
     :ok = Lot.call(id, {:bid, "broken", 110})
-    :ok = Lot.fire_alarm(id, :close)
-    Holt.Eventually.eventually(fn -> Lot.stuck() != [] end, 30_000)
+    :ok = Holt.Entity.advance(Lot, :timer.hours(1))
     assert [%{message: {:charge, "broken", 110}, ref: ref}] = Lot.stuck()
     assert Lot.discard_cast(ref) == :ok
     assert {:ok, %{status: :charging}} = Lot.peek(id)
@@ -167,15 +167,15 @@ defmodule Holt.TutorialTest do
   end
 
   defp open(id, options \\ []) do
-    ends_at = DateTime.add(DateTime.utc_now(), options[:ms] || 3_600_000, :millisecond)
+    now = DateTime.from_unix!(Holt.Entity.now(), :millisecond)
+    ends_at = DateTime.add(now, options[:ms] || 3_600_000, :millisecond)
     Lot.call(id, {:open, "Teapot", options[:price] || 100, ends_at})
   end
 
   defp close(id, price) do
     :ok = open(id, price: price)
     :ok = Lot.call(id, {:bid, "ann", price + 10})
-    :ok = Lot.fire_alarm(id, :close)
-    :ok = Lot.await_casts()
+    :ok = Holt.Entity.advance(Lot, :timer.hours(1))
   end
 
   defp listed(status) do

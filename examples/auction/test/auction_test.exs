@@ -6,7 +6,8 @@ defmodule AuctionTest do
 
   setup do
     id = Ecto.UUID.generate()
-    :ok = Lot.call(id, {:open, "Teapot", 100, DateTime.add(DateTime.utc_now(), 1, :hour)})
+    now = DateTime.from_unix!(Holt.Entity.now(), :millisecond)
+    :ok = Lot.call(id, {:open, "Teapot", 100, DateTime.add(now, 1, :hour)})
     [id: id]
   end
 
@@ -18,8 +19,7 @@ defmodule AuctionTest do
 
   test "the winner pays after the deadline", %{id: id} do
     :ok = Lot.call(id, {:bid, "ann", 110})
-    :ok = Lot.fire_alarm(id, :close)
-    :ok = Lot.await_casts()
+    :ok = Holt.Entity.advance(Lot, :timer.hours(1))
     assert Lot.call(id, {:bid, "bob", 120}) == {:error, :closed}
     assert Lot.list(where: [status: :sold]) == {[id], nil}
     assert Lot.count(where: [status: :open]) == 0
@@ -30,9 +30,7 @@ defmodule AuctionTest do
     {:ok, bob, _html} = live(conn, "/lots/#{id}?name=bob")
     ann |> element("button") |> render_click()
     refute has_element?(bob, "#reminder")
-    :ok = Lot.fire_alarm(id, :remind)
-    # The lot answers this call after it has broadcast its changes.
-    Lot.call(id, :read)
+    :ok = Holt.Entity.advance(Lot, :timer.hours(1) - :timer.seconds(30))
     assert has_element?(bob, "#price", "$110 by ann")
     assert has_element?(bob, "#reminder")
   end

@@ -1,9 +1,12 @@
 %% SPDX-License-Identifier: Apache-2.0
 
-%% Both clocks, read once for each event.
+%% The clocks, read once for each event.
 -record(now, {
     ms :: integer(),
-    unix_ms :: integer()
+    %% For alarms and expiry.  A test can move it.
+    unix_ms :: integer(),
+    %% The Unix time that no test moves, for the deadlines of tickets.
+    real_ms :: integer()
 }).
 
 %% The casts of a request that have yet to be handled.
@@ -40,6 +43,8 @@
     yielded = none :: none | {UnixMs :: integer(), #{holt_entity_schedule:key() => []}} | done,
     %% Which alarm it is to run.
     alarm = next :: holt_entity_schedule:key() | next,
+    %% The time of that alarm once it runs, which its continuations inherit.
+    due_at = none :: holt_store:due(),
     %% For holt_entity_parking.
     place = none :: none | granted | exempt,
     batch = none :: #batch{} | none
@@ -66,6 +71,7 @@
     %% The alarm that it handles, and all that are set.
     alarm = none :: holt_entity_schedule:key() | none,
     schedule = holt_entity_schedule:new() :: holt_entity_schedule:schedule(),
+    due_at = none :: holt_store:due(),
     outbox :: holt_entity_outbox:outbox(),
     has_deferred = false :: boolean()
 }).

@@ -199,7 +199,7 @@ delete(#outcome{dumped = same, casts = Casts} = Outcome, Replies, State, Request
         map_size(Casts) > 0 orelse map_size(receipts(Replies, Machine)) > 0 orelse
             lists:keymember(continue, 1, Outcome#outcome.actions) orelse
             (Request#request.batch =/= none andalso Request#request.confirm),
-    Now = (Machine#machine.now)#now.unix_ms,
+    Now = (Machine#machine.now)#now.real_ms,
     case IsNeeded orelse not holt_entity_due:is_needless(holt_entity_state:row(State), Now) of
         true ->
             fill;
@@ -249,7 +249,7 @@ may_gather(_Outcome, _Replies, _State, _Request, _Machine) ->
 
 -spec write(#outcome{}, [reply()], state(), #request{}, #machine{}) -> result().
 write(#outcome{casts = Casts} = Outcome, Replies, State, Request, Machine) ->
-    #machine{config = Config, id = Id, now = #now{unix_ms = Now}} = Machine,
+    #machine{config = Config, id = Id, now = Now} = Machine,
     Earlier = holt_entity_state:outbox(State),
     {Releases, Next} = append(Casts, State, Machine),
     case holt_entity_state:encode(receipts(Replies, Machine), Id, Now, Config, Next) of
@@ -310,7 +310,7 @@ store_without_casts(#outcome{casts = Casts} = Outcome, Replies, State, Request, 
 %% the casts, which their sender now delivers under a new ticket.
 -spec store_count(Count :: non_neg_integer(), #request{}, #machine{}) -> #machine{}.
 store_count(Count, #request{ticket = Ticket} = Request, #machine{state = State} = Machine) ->
-    #machine{config = Config, id = Id, now = #now{unix_ms = Now}} = Machine,
+    #machine{config = Config, id = Id, now = Now} = Machine,
     {ok, Data, Due, Next} =
         holt_entity_state:encode_again(#{Ticket => {reply, Count}}, Id, Now, Config, State),
     Job = job([{Request, Count, earlier}], Request, Machine),

@@ -65,13 +65,16 @@ of_expiry(ExactMs, StepMs, Id, Now) ->
 
 %% @doc Marks the time from which a state expires.  A row has none after a change, or if it was
 %% written without `expire_ms'.  The mark ends the row, and PostgreSQL logs a row up to its last
-%% changed byte, so the saves of a busy entity share one time.
--spec stamp(ExpireMs :: timeout(), Now :: integer(), row()) -> row().
-stamp(ExpireMs, _Now, #{marks := Marks} = Row) when
+%% changed byte, so the saves of a busy entity share one time.  A test that moves its clock by
+%% `expire_ms' is to find the state expired, though.
+-spec stamp(holt_entity_config:config(), Now :: integer(), row()) -> row().
+stamp(#{expire_ms := ExpireMs}, _Now, #{marks := Marks} = Row) when
     ExpireMs =:= infinity; is_map_key(changed, Marks); is_map_key(blank, Marks)
 ->
     Row;
-stamp(ExpireMs, Now, #{marks := Marks} = Row) ->
+stamp(#{sandbox := true}, Now, #{marks := Marks} = Row) ->
+    Row#{marks := Marks#{changed => Now}};
+stamp(#{expire_ms := ExpireMs}, Now, #{marks := Marks} = Row) ->
     StepMs = max(1, min(ExpireMs div ?CHANGE_STEPS, ?CHANGE_MS_MAX)),
     Row#{marks := Marks#{changed => (Now + StepMs - 1) div StepMs * StepMs}}.
 

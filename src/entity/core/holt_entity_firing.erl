@@ -54,10 +54,11 @@ run(#request{alarm = Key} = Request, #machine{config = #{name := Type}, id = Id}
     Arguments = [Name || {named, Name} <- [Key]],
     Run = (holt_entity_effects:new_run(handle_alarm, Arguments, Machine))#run{
         alarm = Key,
+        due_at = At,
         source = {Type, holt_entity_key:encode(Id), At, holt_entity_schedule:mark(Key, Row)},
         chain = Request#request.chain
     },
-    holt_entity_effects:run(Run, Request#request{operation = alarm}, Machine).
+    holt_entity_effects:run(Run, Request#request{operation = alarm, due_at = At}, Machine).
 
 %% @doc Follows a callback's result.  An alarm that it has ended may be listed as failing, and the
 %% next one needs the timer.

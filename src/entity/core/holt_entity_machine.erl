@@ -22,7 +22,7 @@
 
 -compile([inline, {inline_size, 40}]).
 
--export([new/2, step/3, awaits/1, knows_of_queue/1, value/1]).
+-export([new/2, step/3, awaits/1, knows_of_queue/1, value/1, first_time/1]).
 
 -export_type([machine/0, event/0, effect/0, operation/0, task/0, wait/0, notice/0, discarded/0]).
 
@@ -88,6 +88,8 @@
     | audited
     | turn
     | timer
+    | clock_moved
+    | finish_saves
     | store_closed
     | leaving
     | make_way
@@ -202,6 +204,17 @@ value(#machine{state = State}) ->
         false -> error
     end.
 
+%% @doc Returns the time of the next alarm or of the expiry, and whether the store has the same.
+-spec first_time(machine()) -> {stored | unsure, holt_store:due()}.
+first_time(#machine{state = none}) ->
+    {unsure, none};
+first_time(#machine{config = #{expire_ms := Ms}, state = State, saves = Saves}) ->
+    First = holt_entity_due:first_time(holt_entity_state:row(State), Ms),
+    case holt_entity_saves:is_writing(Saves) orelse holt_entity_saves:has_failed(Saves) of
+        true -> {unsure, First};
+        false -> {stored, First}
+    end.
+
 %%--------------------------------------------------------------------
 %% Events
 
@@ -223,7 +236,7 @@ event({stored_early, Number, Result}, Machine) ->
 event({report, Report}, Machine) ->
     holt_entity_streams:report(Report, Machine);
 event({received, Ticket}, #machine{state = State, now = Now} = Machine) when State =/= none ->
-    Machine#machine{state = holt_entity_state:forget(Ticket, Now#now.unix_ms, State)};
+    Machine#machine{state = holt_entity_state:forget(Ticket, Now#now.real_ms, State)};
 event(store_closed, #machine{saves = Saves} = Machine) ->
     Closed = Machine#machine{saves = holt_entity_saves:failed(0, Saves)},
     holt_entity_stop:stop({shutdown, sandbox_closed}, Closed);
@@ -234,6 +247,10 @@ event(_Event, #machine{phase = {stopping, _}} = Machine) ->
 event(timer, Machine) ->
     {Due, Next} = holt_entity_effects:take_timers(Machine),
     lists:foldl(fun expired/2, Next, Due);
+event(clock_moved, #machine{timers = #{alarm := _}} = Machine) ->
+    holt_entity_effects:arm_alarm(Machine);
+event(finish_saves, Machine) ->
+    append(await_save, Machine);
 event(turn, Machine) ->
     holt_entity_streams:begin_turn(Machine);
 event(granted, Machine) ->
@@ -584,6 +601,12 @@ open(Data, #machine{config = #{version := Version}, agenda = [Request | _]} = Ma
 -spec check(#request{}, machine()) -> machine().
 check(#request{is_checked = true} = Request, Machine) ->
     due_first(Request, Machine);
+%% A test has no poller.  It wakes an entity for each alarm, which then runs as by its own timer.
+check(#request{operation = wake} = Request, #machine{config = #{sandbox := true}} = Machine) ->
+    case holt_entity_effects:alarm_in(Machine) of
+        0 -> check(Request#request{operation = alarm}, Machine);
+        _Later -> await_check(Request, Machine)
+    end;
 check(#request{operation = Operation} = Request, Machine) when
     Operation =:= wake; ?IS_DELETE(Operation); element(1, Operation) =:= repair
 ->
@@ -731,8 +754,8 @@ perform(#request{operation = restore}, Machine) ->
     Machine;
 perform(#request{operation = {info, Message}} = Request, Machine) ->
     run(new_run(handle_info, [Message], Machine), Request, Machine);
-perform(#request{operation = {continue, Term}} = Request, Machine) ->
-    run(with_message(handle_continue, Term, Machine), Request, Machine);
+perform(#request{operation = {continue, Term}, due_at = At} = Request, Machine) ->
+    run((with_message(handle_continue, Term, Machine))#run{due_at = At}, Request, Machine);
 perform(#request{alarm = Key} = Request, Machine) when Key =/= next ->
     holt_entity_firing:run(Request, Machine);
 perform(#request{ticket = Ticket} = Request, #machine{state = State} = Machine) ->
@@ -850,9 +873,10 @@ committed(#outcome{actions = [], is_deleted = false}, Unsaved, Request, Machine)
 ->
     next_cast(Request, holt_entity_effects:touch(Machine));
 committed(#outcome{actions = Actions, is_deleted = IsDeleted}, Unsaved, Request, Machine) ->
+    #request{due_at = At} = Request,
     Tasks =
         [{send, Unsaved} || map_size(Unsaved) > 0] ++
-            [#request{operation = Continue} || {continue, _} = Continue <- Actions] ++
+            [#request{operation = Continue, due_at = At} || {continue, _} = Continue <- Actions] ++
             [{stop, {shutdown, deleted}} || IsDeleted] ++
             [Stop || {stop, _} = Stop <- Actions] ++
             [hibernate || lists:member(hibernate, Actions)],
@@ -942,7 +966,7 @@ delete(#request{operation = Operation} = Request, #machine{state = State} = Mach
 %% do without another such request.  A stored cast that waits for a place needs the blank row, on
 %% which the proof of its stream rests.
 -spec wake(#request{}, machine()) -> machine().
-wake(Request, #machine{state = State, now = #now{unix_ms = Now}} = Machine) ->
+wake(Request, #machine{state = State, now = #now{real_ms = Now}} = Machine) ->
     IsNeedless =
         holt_entity_state:is_needless(Now, State) andalso Machine#machine.parking =:= unused andalso
             not holt_entity_streams:is_busy(Machine),

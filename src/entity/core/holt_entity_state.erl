@@ -15,6 +15,8 @@
 
 -export_type([state/0, fields/0]).
 
+-include("holt_entity.hrl").
+
 -define(UNLIMITED, (1 bsl 32)).
 
 -record(state, {
@@ -188,13 +190,13 @@ reloaded(State) ->
 
 %% @doc Returns the row to write, with these receipts.  Its casts may take it beyond
 %% `state_bytes_max', up to `row_bytes_max'.
--spec encode(receipts(), Id :: term(), UnixMs :: integer(), config(), state()) ->
+-spec encode(receipts(), Id :: term(), #now{}, config(), state()) ->
     {ok, holt_writer_row:row(), holt_store:due(), state()} | {error, too_large()}.
-encode(Receipts, Id, Now, #{expire_ms := ExpireMs} = Config, State) ->
+encode(Receipts, Id, #now{unix_ms = Now, real_ms = RealMs}, Config, State) ->
     Tickets = maps:keys(Receipts) ++ maps:keys(State#state.unsaved),
-    Kept = holt_entity_due:keep_for(Tickets, Now, State#state.row),
-    Added = holt_entity_receipts:add(Receipts, Now, State#state.waiting, Kept),
-    Row = holt_entity_due:stamp(ExpireMs, Now, Added),
+    Kept = holt_entity_due:keep_for(Tickets, RealMs, State#state.row),
+    Added = holt_entity_receipts:add(Receipts, RealMs, State#state.waiting, Kept),
+    Row = holt_entity_due:stamp(Config, Now, Added),
     case patch_or_fit(Row, Receipts, Config, State#state.base) of
         {ok, Data, Base} ->
             Due = holt_entity_due:of_row(Row, Id, Now, Config),
@@ -265,7 +267,7 @@ surely_fits(#{state_bytes_max := Max, row_bytes_max := RowMax}, #state{row = Row
 
 %% @doc Returns the row to write when only these receipts have been added.  Its size is then no
 %% reason to fail: it may have been written under a larger `state_bytes_max'.
--spec encode_again(receipts(), Id :: term(), UnixMs :: integer(), config(), state()) ->
+-spec encode_again(receipts(), Id :: term(), #now{}, config(), state()) ->
     {ok, holt_writer_row:row(), holt_store:due(), state()}.
 encode_again(Receipts, Id, Now, Config, State) ->
     Unlimited = Config#{row_bytes_max := ?UNLIMITED},

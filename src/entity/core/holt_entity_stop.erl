@@ -112,7 +112,7 @@ wind_down(save_receipts, _Reason, #machine{state = State} = Machine) ->
         true -> holt_entity_streams:save_again([], [], receipts_request(), Machine);
         false -> Machine
     end;
-wind_down(tidy, _Reason, #machine{state = State, now = #now{unix_ms = Now}} = Machine) ->
+wind_down(tidy, _Reason, #machine{state = State, now = #now{real_ms = Now}} = Machine) ->
     Request = #request{operation = stop, ms = 0},
     Job = holt_entity_effects:job(Request, Machine),
     case can_write(Machine) andalso {ok, holt_entity_state:is_needless(Now, State)} of

@@ -225,7 +225,7 @@ write_gathered(_Request, #machine{streams = #streams{gathered = none}} = Machine
 write_gathered(Request, #machine{state = State, streams = Streams, now = Now} = Machine) ->
     #machine{config = Config, id = Id} = Machine,
     {Before} = Streams#streams.gathered,
-    {ok, Data, Due, Next} = holt_entity_state:encode_again(#{}, Id, Now#now.unix_ms, Config, State),
+    {ok, Data, Due, Next} = holt_entity_state:encode_again(#{}, Id, Now, Config, State),
     Unwritten = Machine#machine{
         state = holt_entity_state:set_value(Before, State),
         streams = Streams#streams{gathered = none}
@@ -304,8 +304,13 @@ report({_, _, _, Condition} = Report, #machine{state = State, timers = Timers} =
         end,
     case Condition =:= moving orelse is_map_key(tidy, Timers) of
         true -> Next;
-        false -> holt_entity_effects:set_timer(tidy, ?TIDY_MS, Next)
+        false -> holt_entity_effects:set_timer(tidy, tidy_ms(Next), Next)
     end.
+
+%% A test waits until the stream is closed.
+-spec tidy_ms(#machine{}) -> non_neg_integer().
+tidy_ms(#machine{config = #{sandbox := true}}) -> 0;
+tidy_ms(_Machine) -> ?TIDY_MS.
 
 %% @doc Writes the row if it has something that should not stay there, and then closes streams and
 %% sends these replies.
@@ -323,7 +328,7 @@ tidy(Which, Waiters, Request, #machine{state = State} = Machine) ->
 -spec save_again([waiter()], [holt_entity_effects:release()], #request{}, #machine{}) -> #machine{}.
 save_again(Waiters, Releases, Request, #machine{config = Config, id = Id, now = Now} = Machine) ->
     {ok, Data, Due, State} =
-        holt_entity_state:encode_again(#{}, Id, Now#now.unix_ms, Config, Machine#machine.state),
+        holt_entity_state:encode_again(#{}, Id, Now, Config, Machine#machine.state),
     Job = (holt_entity_effects:job(Request, Machine))#job{waiters = Waiters},
     holt_entity_effects:save({Data, Due, State}, Job, Releases, Machine).
 

@@ -48,6 +48,7 @@
     holt_orders,
     holt_peer_clock,
     holt_peer_writes,
+    holt_sandbox_times,
     holt_sandbox_work,
     holt_store_evidence,
     holt_store_map_copies,

@@ -329,7 +329,8 @@ now() ->
     get(now).
 
 clocks(Node) ->
-    #now{ms = now(), unix_ms = ?UNIX_MS + now() + fetch({skew, Node}, 0)}.
+    UnixMs = ?UNIX_MS + now() + fetch({skew, Node}, 0),
+    #now{ms = now(), unix_ms = UnixMs, real_ms = UnixMs}.
 
 %% Runs a function after so many milliseconds, once its node is not frozen, and if that still lives.
 at(Ms, Node, Fun) ->

@@ -12,7 +12,8 @@ defmodule AuctionWeb.ListLive do
   @impl true
   def handle_event("open", %{"title" => title, "minutes" => minutes}, socket) do
     id = Ecto.UUID.generate()
-    ends_at = DateTime.add(DateTime.utc_now(), String.to_integer(minutes), :minute)
+    now = DateTime.from_unix!(Holt.Entity.now(), :millisecond)
+    ends_at = DateTime.add(now, String.to_integer(minutes), :minute)
     :ok = Auction.Lot.call(id, {:open, title, 100, ends_at}, retry: true)
     {:noreply, push_navigate(socket, to: ~p"/lots/#{id}")}
   end
