@@ -35,7 +35,7 @@
     | unconfirmed
     | {await, Waiter :: term(), Number :: pos_integer() | infinity}
     | {failed_before, failure()}
-    | {result, holt_entity_streams:reply() | closed | {error, Why :: term()}}
+    | {result, holt_entity_streams:reply() | again | closed | {error, Why :: term()}}
     | sender_exited
     | timeout.
 %% The process answers `deliver' and `close' with a `result'.  `passed': the casts up to this one
@@ -156,6 +156,9 @@ event(timeout, _Now, Courier) ->
     next(Courier);
 event({result, Result}, Now, #courier{mode = closing} = Courier) ->
     closed(Result, Now, Courier);
+%% The casts have waited for their turn, and then their receiver has moved.  That is no failure.
+event({result, again}, _Now, Courier) ->
+    {Courier#courier{mode = ready}, []};
 event({result, {applied, Last}}, Now, #courier{idle_ms = IdleMs} = Courier) ->
     Ready = (resize(Last, Courier))#courier{mode = ready, until_ms = Now + IdleMs},
     {Next, Effects} = applied(Last, Ready),
