@@ -44,6 +44,12 @@
 %%     `{error, Reason}'. Without it every error is `unknown'.</li>
 %% </ul>
 %%
+%% == Invalid rows ==
+%%
+%% If a write fails because of the row's own data, return `{error, {invalid_row, Detail}}' or
+%% PostgreSQL's error. That ends a call's `retry' and drops an ordinary cast. After any other error,
+%% also a `rejected' one, those are repeated.
+%%
 %% == Health checks ==
 %%
 %% holt checks that a node can write by acquiring the id `$holt_check', which has no row. A store

@@ -12,6 +12,10 @@ defmodule Holt.Store do
   time limit. An exception counts as `{:error, reason}`. The entities of a node run only a few
   operations at once, as set by `:store_concurrency`.
 
+  If a write fails because of the row's own data, return `{:error, {:invalid_row, detail}}` or
+  PostgreSQL's error. That ends a call's `retry` and drops an ordinary cast. After any other error,
+  also a `:rejected` one, those are repeated.
+
   An entity type with `index: true` also needs the callbacks of `Holt.Store.Index`.
   """
 

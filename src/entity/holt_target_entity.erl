@@ -434,15 +434,8 @@ instance({Type, _Id}) ->
     Type.
 
 -spec is_outage(address(), Why :: term()) -> boolean().
-is_outage({Type, _Id}, Why) ->
-    case holt_entity_retry:is_outage(Why) of
-        {store_error, Reason} -> is_of_store(Reason, holt_entity_config:find(Type));
-        IsOutage -> IsOutage
-    end.
-
--spec is_of_store(Reason :: term(), holt_entity_config:config() | holt_nif:invalid()) -> boolean().
-is_of_store(Reason, #{store := Store}) -> not holt_entity_store:is_of_row(Reason, Store);
-is_of_store(_Reason, {invalid, _}) -> false.
+is_outage(_Entity, Why) ->
+    holt_entity_retry:is_outage(Why).
 
 -spec recast(address(), term()) -> {module(), atom(), [term()]}.
 recast(Entity, {?REPEAT, _, _} = Repeat) -> {holt_outbox, send, [{?MODULE, Entity}, Repeat]};

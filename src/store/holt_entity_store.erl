@@ -13,7 +13,7 @@
 -module(holt_entity_store).
 
 -export([open/2, with_concurrency/2, with_owner/2, child_specs/1, replica_specs/1]).
--export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1, is_of_row/2]).
+-export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1]).
 -export([map/1, is_complete/1]).
 -export([call/3, call_repeatedly/3, check/3, claim/1, await_late_writes/2, release/1]).
 -export([offers_index/1, select/2, count/3, doubtful/3, index/3]).
@@ -184,13 +184,6 @@ is_complete(#store{module = Module, handle = Handle}) when ?IS_MAP(Module) ->
     holt_store_map_peers:is_complete(Handle);
 is_complete(_Store) ->
     true.
-
-%% @doc Returns whether an error comes from what a row holds, so that waiting does not help.
--spec is_of_row(Reason :: term(), store()) -> boolean().
-is_of_row(Reason, #store{module = Module}) when ?IS_POSTGRES(Module) ->
-    holt_postgres_error:is_of_one_row(Reason);
-is_of_row(Reason, Store) ->
-    classified({error, Reason}, Store) =:= {rejected, Reason}.
 
 -spec child_specs(store()) -> [supervisor:child_spec()].
 child_specs(#store{module = Module, handle = Handle}) ->
@@ -392,6 +385,8 @@ explain({bad_return, query, Value}) ->
         ["the query function returned ", holt_error:show(Value, 20)],
         "; return {ok, Rows}, where a row is a list or tuple of integers and binaries"
     ];
+explain({rolled_back, Reason}) ->
+    ["it has rejected a write with other changes: ", explain(Reason)];
 explain(not_synchronized) ->
     "this node's map has yet to receive the states of its peers";
 explain(read_only) ->
@@ -513,12 +508,22 @@ with_size(Failure, _Call) -> Failure.
 run_all(Operation, [{#store{is_batching = false} = Store, Arguments}]) ->
     [run(Store, Operation, Arguments)];
 run_all(Operation, [{Store, _} | _] = Calls) ->
-    Results =
-        case batch(Store, Operation, Calls) of
-            Each when length(Each) =:= length(Calls) -> Each;
-            Other -> lists:duplicate(length(Calls), checked(batch, Other))
-        end,
-    [classified(checked(Operation, Result), Store) || Result <- Results].
+    case batch(Store, Operation, Calls) of
+        Each when length(Each) =:= length(Calls) ->
+            [classified(checked(Operation, Result), Store) || Result <- Each];
+        Other ->
+            for_each(classified(checked(batch, Other), Store), length(Calls))
+    end.
+
+%% One error for a whole batch does not say which row is the cause.
+-spec for_each(result(), Count :: pos_integer()) -> [result(), ...].
+for_each({Class, Reason} = Failure, Count) when Count > 1 ->
+    case holt_store_error:cause(Failure) of
+        row -> lists:duplicate(Count, {Class, {rolled_back, Reason}});
+        _ -> lists:duplicate(Count, Failure)
+    end;
+for_each(Failure, Count) ->
+    lists:duplicate(Count, Failure).
 
 -spec batch(store(), holt_store:operation(), [call(), ...]) -> Returned :: term().
 batch(#store{module = Module} = Store, Operation, Calls) when ?IS_POSTGRES(Module) ->
@@ -571,6 +576,8 @@ classified({error, fenced}, _Store) ->
     fenced;
 classified({error, {holt_disconnected, Reason}}, _Store) ->
     {transient, Reason};
+classified({error, {invalid_row, _Detail} = Reason}, _Store) ->
+    {rejected, Reason};
 classified({error, {holt_unshared, Reason}}, _Store) ->
     {unshared, Reason};
 classified({error, {holt_in_doubt, Token, Reason}}, Store) ->

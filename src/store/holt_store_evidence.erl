@@ -42,10 +42,9 @@ send_if(false, _Monitor, _Result) -> ok.
 is_success(Result) ->
     is_tuple(Result) andalso element(1, Result) =:= ok.
 
-%% An error that lies in one row costs one needless check.
 -spec is_failure(holt_entity_store:result()) -> boolean().
 is_failure(Result) ->
-    is_tuple(Result) andalso element(1, Result) =/= ok.
+    lists:member(holt_store_error:cause(Result), [refusal, outage]).
 
 -spec last(store()) -> finding().
 last(Store) ->

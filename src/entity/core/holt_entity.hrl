@@ -41,6 +41,8 @@
     is_checked = false :: boolean(),
     %% When it first let an alarm go ahead, and the alarms since.  `done' follows `init/1'.
     yielded = none :: none | {UnixMs :: integer(), #{holt_entity_schedule:key() => []}} | done,
+    %% That of its `#run{}', or of the callback that it continues.
+    source = none :: term(),
     %% Which alarm it is to run.
     alarm = next :: holt_entity_schedule:key() | next,
     %% The time of that alarm once it runs, which its continuations inherit.

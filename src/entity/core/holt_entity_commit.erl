@@ -314,11 +314,17 @@ store_count(Count, #request{ticket = Ticket} = Request, #machine{state = State} 
     {ok, Data, Due, Next} =
         holt_entity_state:encode_again(#{Ticket => {reply, Count}}, Id, Now, Config, State),
     Job = job([{Request, Count, earlier}], Request, Machine),
-    holt_entity_effects:save({Data, Due, Next}, Job, [], Machine).
+    holt_entity_effects:save({Data, Due, Next}, Job#job{author = entity}, [], Machine).
 
 -spec job([reply()], #request{}, #machine{}) -> #job{}.
 job(Replies, Request, Machine) ->
-    (holt_entity_effects:job(Request, Machine))#job{waiters = waiters(Replies, change, Machine)}.
+    Job = holt_entity_effects:job(Request, Machine),
+    Job#job{waiters = waiters(Replies, change, Machine), author = author(Request, Machine)}.
+
+-spec author(#request{}, #machine{}) -> holt_writer_job:author().
+author(_Request, #machine{phase = starting}) -> entity;
+author(#request{operation = alarm, origin = call}, _Machine) -> {request, none};
+author(#request{source = Source}, _Machine) -> {request, Source}.
 
 %% A change may belong to any call that is still deferred, so none of those is handled again.
 -spec receipts([reply()], #machine{}) -> holt_entity_receipts:receipts().

@@ -14,6 +14,7 @@
 %% A batch grows while its receiver takes all of it, and shrinks otherwise.
 -define(BATCH_BYTES_MIN, (16 bsl 10)).
 -define(BATCH_BYTES_MAX, (256 bsl 10)).
+-define(ONE_CAST, 1).
 %% A stream that has had no cast for so long may be closed.
 -define(IDLE_MS, 500).
 -define(BACKOFF, {100, 2, 30000}).
@@ -164,13 +165,19 @@ event({result, {applied, Last}}, Now, #courier{idle_ms = IdleMs} = Courier) ->
     {Next, Effects} = applied(Last, Ready),
     {Next, [report(moving, Next) | Effects]};
 event({result, {failed, Last, Why}}, Now, Courier) ->
-    {Advanced, Effects} = applied(Last, Courier),
+    Bytes = max(Courier#courier.batch_bytes, ?BATCH_BYTES_MIN),
+    {Advanced, Effects} = applied(Last, Courier#courier{batch_bytes = Bytes}),
     {Next, More} = failed(Why, Now, Advanced),
     {Next, Effects ++ More};
 event({result, {challenge, Challenge}}, _Now, Courier) ->
     {Courier#courier{mode = confirming, proof = Challenge}, [confirm]};
-event({result, {error, Why}}, Now, Courier) ->
-    failed(Why, Now, Courier).
+%% A rejected write does not say which cast is the cause.  The receiver's next copy does, or else a
+%% batch of one cast shows it, so that follows without a pause.
+event({result, {error, Why}}, Now, #courier{batch_bytes = Bytes} = Courier) ->
+    case Bytes > ?ONE_CAST andalso holt_store_error:is_rejection(Why) of
+        true -> {Courier#courier{mode = ready, batch_bytes = ?ONE_CAST}, []};
+        false -> failed(Why, Now, Courier)
+    end.
 
 -spec next(courier()) -> step().
 next(#courier{mode = closing} = Courier) ->
@@ -252,6 +259,8 @@ condition(Why) ->
     end.
 
 -spec is_of_receiver(Why :: term()) -> boolean().
+is_of_receiver({store_error, Reason}) ->
+    holt_store_error:is_of_row(Reason);
 is_of_receiver(Why) when is_tuple(Why) ->
     Kinds = [crashed, bad_return, no_callback, init_stopped, no_migration, undecodable_state],
     Limits = [state_too_large, backlog_too_large, too_many_alarms, unindexable],

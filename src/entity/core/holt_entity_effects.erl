@@ -63,8 +63,17 @@ new_run(Callback, Arguments, #machine{state = State, deferred = Deferred}) ->
         has_deferred = map_size(Deferred) > 0
     }.
 
+%% @doc Runs a callback, unless the store has just rejected its change.
 -spec run(#run{}, For :: term(), #machine{}) -> #machine{}.
-run(Run, For, #machine{counter = Counter, effects = Effects} = Machine) ->
+run(#run{source = none} = Run, For, Machine) ->
+    start_run(Run, For, Machine);
+run(#run{source = Source}, Request, #machine{rejection = {rejected, Source, Why}} = Machine) ->
+    prepend([{fail, Why, Request}], Machine#machine{rejection = none});
+run(#run{source = Source} = Run, Request, Machine) ->
+    start_run(Run, Request#request{source = Source}, Machine).
+
+-spec start_run(#run{}, For :: term(), #machine{}) -> #machine{}.
+start_run(Run, For, #machine{counter = Counter, effects = Effects} = Machine) ->
     Machine#machine{
         waits = {callback, For}, counter = Counter + 1, effects = [{run, Run} | Effects]
     }.

@@ -133,6 +133,7 @@
     | {alarm, holt_entity_schedule:key()}.
 -type task() ::
     #request{}
+    | {fail, holt_entity:failure(), #request{}}
     | started
     | await_save
     | hibernate
@@ -312,6 +313,8 @@ arrive(#request{origin = Origin} = Request, #machine{now = #now{ms = Now}} = Mac
     end.
 
 -spec stored(holt_writer_copy:result(), Number :: non_neg_integer(), machine()) -> machine().
+stored({rejected, _Source, _Why} = Rejection, _Number, Machine) ->
+    Machine#machine{rejection = Rejection};
 stored({error, Why}, Number, #machine{saves = Saves} = Machine) ->
     Next = Machine#machine{saves = holt_entity_saves:failed(Number, Saves)},
     case holt_entity_saves:has_failed(Saves) of
@@ -462,6 +465,7 @@ advance(Machine) ->
 
 -spec has_caller(task()) -> boolean().
 has_caller(#request{from = From}) -> From =/= none;
+has_caller({fail, _Why, _Request}) -> true;
 has_caller(_Task) -> false.
 
 -spec next_task(machine()) -> machine().
@@ -487,6 +491,8 @@ next_set_aside(Which, Machine) ->
 -spec work(task(), machine()) -> machine().
 work(#request{} = Request, Machine) ->
     serve(Request, Machine);
+work({fail, Why, Request}, Machine) ->
+    failed(Why, Request, Machine);
 work(started, Machine) ->
     holt_entity_effects:cancel_timer(timeout, Machine#machine{phase = running});
 work(Task, #machine{phase = {stopping, Reason}} = Machine) ->
@@ -873,10 +879,11 @@ committed(#outcome{actions = [], is_deleted = false}, Unsaved, Request, Machine)
 ->
     next_cast(Request, holt_entity_effects:touch(Machine));
 committed(#outcome{actions = Actions, is_deleted = IsDeleted}, Unsaved, Request, Machine) ->
-    #request{due_at = At} = Request,
+    #request{source = Source, due_at = At} = Request,
+    Continued = #request{operation = {continue, none}, source = Source, due_at = At},
     Tasks =
         [{send, Unsaved} || map_size(Unsaved) > 0] ++
-            [#request{operation = Continue, due_at = At} || {continue, _} = Continue <- Actions] ++
+            [Continued#request{operation = Continue} || {continue, _} = Continue <- Actions] ++
             [{stop, {shutdown, deleted}} || IsDeleted] ++
             [Stop || {stop, _} = Stop <- Actions] ++
             [hibernate || lists:member(hibernate, Actions)],

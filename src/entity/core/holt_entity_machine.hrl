@@ -28,6 +28,8 @@
     phase = running :: starting | running | deleted | {stopping, Reason :: term()},
 
     state = none :: holt_entity_state:state() | none,
+    %% The request whose change has stopped the previous copy.
+    rejection = none :: holt_writer_rejections:rejection() | none,
     saves :: holt_entity_saves:saves(),
     after_save :: holt_entity_after_save:after_save(),
     freshness :: holt_entity_freshness:freshness(),

@@ -11,9 +11,14 @@
 
 -export_type([history/0, verdict/0]).
 
+%% A rejection that leaves the outcome unknown is repeated so often.  The repeat may find a receipt,
+%% and release 0.6.0 also gives that answer to the casts behind a rejected change.
+-define(UNSURE_REJECTIONS_MAX, 2).
+
 %% The last failure, and whether any attempt may have been stored.
 -record(history, {
     failure = timeout :: term(),
+    unsure_rejections = 0 :: non_neg_integer(),
     is_unsure = false :: boolean()
 }).
 
@@ -49,6 +54,12 @@ judge({error, delayed}, {casts, _}, _Ticket, History) ->
     {pause, note(overloaded, History)};
 judge({error, delayed}, _Operation, _Ticket, History) ->
     {pause, History};
+%% The entity's next copy pauses an alarm whose change the store has rejected.
+judge({error, Why}, wake, none, #history{failure = Last} = History) ->
+    case holt_store_error:is_rejection(Why) andalso not holt_store_error:is_rejection(Last) of
+        true -> {pause, note_attempt(Why, History)};
+        false -> failed(Why, none, History)
+    end;
 judge({error, Why}, _Operation, Ticket, History) ->
     failed(Why, Ticket, History);
 judge({exit, timeout}, _Operation, _Ticket, #history{failure = Why}) when
@@ -72,20 +83,26 @@ failed({newer_version, _, _} = Why, _Ticket, History) ->
 %% Only a repeat can still find out what has become of an earlier attempt.
 failed(overloaded, _Ticket, #history{is_unsure = true} = History) ->
     {pause, History};
-failed(Why, Ticket, History) ->
-    Failed =
-        case Why of
-            {outcome_unknown, Cause} -> #history{failure = Cause, is_unsure = true};
-            _ -> note(Why, History)
-        end,
-    case Ticket =/= none andalso is_transient(Why) of
-        true -> {pause, Failed};
-        false -> {done, give_up(Failed)}
+failed(Why, none, History) ->
+    {done, give_up(note_attempt(holt_store_error:original(Why), History))};
+failed(Why, _Ticket, History) ->
+    #history{unsure_rejections = Count} = Failed = note_attempt(Why, History),
+    case {is_transient(Why), holt_store_error:is_rejection(Why)} of
+        {true, false} ->
+            {pause, Failed};
+        {true, true} when Count < ?UNSURE_REJECTIONS_MAX ->
+            {pause, Failed#history{unsure_rejections = Count + 1}};
+        _Final ->
+            {done, give_up(Failed)}
     end.
+
+-spec note_attempt(holt_entity:failure(), history()) -> history().
+note_attempt({outcome_unknown, Why}, History) -> History#history{failure = Why, is_unsure = true};
+note_attempt(Why, History) -> note(Why, History).
 
 -spec is_transient(holt_entity:failure()) -> boolean().
 is_transient({outcome_unknown, Why}) -> Why =/= reply_lost andalso Why =/= clock_skew;
-is_transient({store_error, _}) -> true;
+is_transient({store_error, Reason}) -> not holt_store_error:is_of_row(Reason);
 is_transient(Why) -> Why =:= fenced.
 
 %% @doc Notes a failure that has stored nothing.
@@ -110,11 +127,11 @@ give_up(#history{failure = Why, is_unsure = true}) -> {exit, {outcome_unknown, W
 give_up(#history{failure = no_instance}) -> {invalid, no_instance};
 give_up(#history{failure = Why}) -> {exit, Why}.
 
-%% @doc Returns whether casts stay queued after this result, or the store's reason if that decides.
+%% @doc Returns whether casts stay queued after this result.
 %% They stay if the store is down or another copy has the row, or if the entity has no room for what
 %% they do.  They may also have spent their time behind another request that waited for the store.
 %% A call-only node keeps them until it has a host again.
--spec is_outage(Why :: term()) -> boolean() | {store_error, Reason :: term()}.
+-spec is_outage(Why :: term()) -> boolean().
 is_outage({outcome_unknown, Why}) -> is_outage(Why);
-is_outage({store_error, _} = Why) -> Why;
+is_outage({store_error, Reason}) -> not holt_store_error:is_of_row(Reason);
 is_outage(Why) -> lists:member(Why, [fenced, overloaded, timeout, no_hosting_node]).

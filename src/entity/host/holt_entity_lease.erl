@@ -227,7 +227,7 @@ event(false) -> denied.
 
 -spec failure(Reason :: term(), holt_entity_store:store()) -> unsupported | failed.
 failure(Reason, Store) ->
-    case holt_entity_store:is_of_row(Reason, Store) of
+    case holt_store_error:is_of_row(Reason) of
         true ->
             unsupported;
         false ->

@@ -24,6 +24,10 @@
     %% job of a courier has none.
     number = 0 :: non_neg_integer(),
     changes = 0 :: non_neg_integer(),
+    author = {request, none} :: holt_writer_job:author(),
+    %% The writes that were merged, the latest first, and the size of all rows but the last.
+    parts = [] :: [#job{}],
+    replaced_bytes = 0 :: non_neg_integer(),
     attempts = 0 :: non_neg_integer(),
     %% How the first attempt failed that may have been stored all the same.
     doubt = none :: holt_entity:failure() | none

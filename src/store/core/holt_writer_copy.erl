@@ -8,12 +8,17 @@
 %%
 %% A write that is in doubt may be repeated with the same token, also merged with later changes,
 %% because the store accepts a token once.  Only a success ends the doubt.
+%%
+%% If the store rejects the data of a merged write, its parts are written one by one.  The changes
+%% before the rejected one are thus stored, and those after it fail with `rolled_back'.
 -module(holt_writer_copy).
 
 -export([new/2, profile/1, key/1, lane/1, bytes/1, deadline/1, is_waiting/2]).
 -export([submit/2, cancel/1, start/2, finish/4, pause/1, resume/1, refuse/2, shed/1]).
 
 -export_type([copy/0, waiter/0, result/0, ack/0]).
+
+-import(holt_writer_job, [merge/2]).
 
 -include("holt_writer.hrl").
 
@@ -34,6 +39,7 @@
     | {confirmed, Ms :: integer()}
     | unconfirmed
     | {read, list()}
+    | holt_writer_rejections:rejection()
     | cancelled
     | overloaded
     | {error, failure()}.
@@ -48,6 +54,8 @@
     running = none :: #job{} | none,
     began_ms = 0 :: integer(),
     waiting = none :: #job{} | none,
+    %% The jobs that follow while a part of a rejected write is running or waiting.
+    behind = [] :: [#job{}],
     is_paused = false :: boolean(),
     failure = none :: failure() | none
 }).
@@ -85,8 +93,8 @@ work(#job{operation = {read, _}}) -> read;
 work(#job{operation = Operation}) -> Operation.
 
 -spec bytes(copy()) -> non_neg_integer().
-bytes(#copy{waiting = #job{operation = {save, Data, _}}}) -> holt_writer_row:bytes(Data);
-bytes(_Copy) -> 0.
+bytes(#copy{waiting = none}) -> 0;
+bytes(#copy{waiting = Job}) -> holt_writer_job:bytes(Job).
 
 %% @doc Returns when the callers of the waiting job give up, if {@link shed/1} may refuse it.  A job
 %% that is being repeated waits for the end of a failure, and may have been stored.
@@ -96,7 +104,10 @@ deadline(_Copy) -> none.
 
 -spec submit(#job{}, copy()) -> {[ack()], copy()}.
 submit(Job, #copy{failure = Why} = Copy) when Why =/= none ->
-    {[{Job#job.number, {error, Why}, replies(Job, {error, not_stored(Why)})}], Copy};
+    Result = {error, holt_store_error:original(Why)},
+    {[{Job#job.number, Result, replies(Job, {error, not_stored(Why)})}], Copy};
+submit(Job, #copy{behind = [_ | _] = Behind} = Copy) ->
+    {[], Copy#copy{behind = lists:droplast(Behind) ++ [merge(lists:last(Behind), Job)]}};
 submit(Job, #copy{waiting = #job{} = Waiting} = Copy) ->
     {[], Copy#copy{waiting = merge(Waiting, Job)}};
 submit(#job{operation = none} = Job, #copy{running = #job{} = Running} = Copy) ->
@@ -105,39 +116,6 @@ submit(#job{operation = none} = Job, Copy) ->
     {[ack(Job, ok)], Copy};
 submit(Job, Copy) ->
     {[], Copy#copy{waiting = Job}}.
-
--spec merge(Earlier :: #job{}, Later :: #job{} | none) -> #job{}.
-merge(Earlier, none) ->
-    Earlier;
-merge(Earlier, Later) ->
-    Earlier#job{
-        operation = covering(Earlier#job.operation, Later#job.operation),
-        class = urgent(Earlier#job.class, Later#job.class),
-        waiters = Later#job.waiters ++ Earlier#job.waiters,
-        checkers = Later#job.checkers ++ Earlier#job.checkers,
-        until = max(Earlier#job.until, Later#job.until),
-        deadline = later_deadline(Earlier, Later),
-        number = max(Earlier#job.number, Later#job.number),
-        changes = Earlier#job.changes + Later#job.changes
-    }.
-
-%% A check of the token has no change that a refusal could lose.
--spec later_deadline(Earlier :: #job{}, Later :: #job{}) -> integer() | none.
-later_deadline(#job{operation = renew}, #job{deadline = Deadline}) -> Deadline;
-later_deadline(#job{deadline = Deadline}, #job{operation = renew}) -> Deadline;
-later_deadline(#job{deadline = One}, #job{deadline = Other}) when One =:= none; Other =:= none ->
-    none;
-later_deadline(#job{deadline = One}, #job{deadline = Other}) ->
-    max(One, Other).
-
-%% A save or a delete replaces the whole row, and checks the token too.
--spec covering(Earlier :: Operation, Later :: Operation) -> Operation when Operation :: term().
-covering(Earlier, Later) when Later =:= none; Later =:= renew -> Earlier;
-covering(_Earlier, Later) -> Later.
-
--spec urgent(Class, Class) -> Class when Class :: holt_writer_lanes:class().
-urgent(background, background) -> background;
-urgent(_, _) -> call.
 
 %% @doc Drops a load that has not started.  One that is running is not repeated.
 -spec cancel(copy()) -> {[ack()], copy()}.
@@ -165,9 +143,12 @@ start(Now, #copy{waiting = Job, key = Key, token = Token} = Copy) ->
     {Arguments, Copy#copy{running = Job, began_ms = Now, waiting = none}}.
 
 %% @doc Applies the store's result.  The job may have to be repeated: `again' at once, or after a
-%% pause and {@link resume/1}.
+%% pause and {@link resume/1}.  A rejection is for the entity's successor.
 -spec finish(holt_entity_store:result(), Duration :: integer(), NowMs :: integer(), copy()) ->
-    {[ack()], copy()} | {pause, Ms :: pos_integer(), copy()} | {again, copy()}.
+    {[ack()], copy()}
+    | {pause, Ms :: pos_integer(), copy()}
+    | {again, copy()}
+    | {remember, holt_writer_rejections:rejection(), {[ack()], copy()}}.
 finish(ok, _Duration, _Now, #copy{began_ms = Ms} = Copy) ->
     succeed({confirmed, Ms}, Copy);
 finish({ok, Token, Data}, _Duration, _Now, #copy{running = #job{operation = acquire}} = Copy) ->
@@ -196,10 +177,44 @@ finish({transient, Reason}, _Duration, Now, #copy{running = #job{attempts = Atte
         false -> refuse(Reason, Again)
     end;
 finish({Class, Reason} = Failure, _Duration, _Now, #copy{running = Job} = Copy) ->
-    case Class =:= unknown andalso not lists:member(work(Job), [acquire, renew, read]) of
-        true -> fail({store_error, Reason}, Copy#copy{running = doubt(Failure, Job)});
-        false -> fail({store_error, Reason}, Copy)
+    IsWrite = holt_writer_job:is_write(Job),
+    Noted =
+        case IsWrite andalso Class =:= unknown of
+            true -> Copy#copy{running = doubt(Failure, Job)};
+            false -> Copy
+        end,
+    case IsWrite andalso holt_store_error:cause(Failure) of
+        row -> rejected(Reason, Noted);
+        _ -> fail({store_error, Reason}, Noted)
     end.
+
+-spec rejected(Reason :: term(), copy()) ->
+    Failed | {again, copy()} | {remember, holt_writer_rejections:rejection(), Failed}
+when
+    Failed :: {[ack()], copy()}.
+rejected(_Reason, #copy{running = #job{parts = [_ | _]} = Job} = Copy) ->
+    [First | Others] = holt_writer_job:split(Job),
+    {again, Copy#copy{running = none, waiting = First, behind = Others ++ later_jobs(Copy)}};
+rejected(Reason, #copy{running = #job{author = entity}} = Copy) ->
+    fail({store_error, Reason}, Copy);
+rejected(Reason, #copy{running = #job{author = several}} = Copy) ->
+    roll_back(Reason, Copy);
+rejected(Reason, #copy{running = #job{author = {request, none}}} = Copy) ->
+    fail_author(Reason, Copy);
+rejected(Reason, #copy{running = #job{author = {request, Source}}} = Copy) ->
+    {remember, {rejected, Source, {store_error, Reason}}, fail_author(Reason, Copy)}.
+
+%% Only the entity and the caller that has made the change get the store's reason as their own.
+-spec fail_author(Reason :: term(), copy()) -> {[ack()], copy()}.
+fail_author(Reason, #copy{running = #job{waiters = Waiters} = Job} = Copy) ->
+    {Own, Others} = lists:partition(fun({_, _, Role}) -> Role =:= change end, Waiters),
+    {[{Number, Error, Replies} | Later], Failed} =
+        roll_back(Reason, Copy#copy{running = Job#job{waiters = Others}}),
+    {[{Number, Error, [{From, Error} || {From, _, _} <- Own] ++ Replies} | Later], Failed}.
+
+-spec roll_back(Reason :: term(), copy()) -> {[ack()], copy()}.
+roll_back(Reason, Copy) ->
+    fail_all({store_error, {rolled_back, Reason}}, Copy).
 
 -spec repeat(copy()) -> copy().
 repeat(#copy{running = Running, waiting = Waiting} = Copy) ->
@@ -232,26 +247,44 @@ shed(#copy{waiting = Job} = Copy) ->
     fail(overloaded, Copy#copy{running = Job, waiting = none}).
 
 -spec succeed(result(), copy()) -> {[ack()], copy()}.
-succeed(Result, #copy{running = Job} = Copy) ->
-    {[ack(Job, Result)], Copy#copy{running = none}}.
+succeed(Result, #copy{running = Job, behind = []} = Copy) ->
+    {[ack(Job, Result)], Copy#copy{running = none}};
+%% This part has used up the token, so the merged write can no longer be stored.
+succeed(Result, #copy{running = Job, behind = Behind} = Copy) ->
+    [Next | Later] = [Part#job{doubt = none} || Part <- Behind],
+    {[ack(Job, Result)], Copy#copy{running = none, waiting = Next, behind = Later}}.
 
 -spec fail(failure(), copy()) -> {[ack()], copy()}.
 fail({store_error, _} = Why, #copy{running = #job{operation = renew} = Job} = Copy) ->
     Replies = replies(Job#job{checkers = []}, ok) ++ replies(Job#job{waiters = []}, {error, Why}),
     {[{Job#job.number, unconfirmed, Replies}], Copy#copy{running = none}};
-fail(Latest, #copy{running = Running, waiting = Waiting} = Copy) ->
-    Why =
-        case Running#job.doubt of
-            none -> Latest;
-            First -> {outcome_unknown, First}
-        end,
-    Failed = Copy#copy{running = none, waiting = none, failure = Why},
-    {Later, _} =
-        case Waiting of
-            none -> {[], Failed};
-            _ -> submit(Waiting, Failed)
-        end,
-    {[ack(Running, {error, Why}) | Later], Failed}.
+fail(Latest, #copy{running = #job{doubt = none}} = Copy) ->
+    fail_all(Latest, Copy);
+%% The rejection of a write that was in doubt may have been for another change or row.
+fail(Latest, #copy{running = #job{doubt = First}} = Copy) ->
+    case holt_store_error:is_rejection(First) of
+        true -> fail_all(Latest, Copy);
+        false -> fail_all(First, Copy)
+    end.
+
+%% A flush may show the entity a later job's result first, so each has that of the running one.
+-spec fail_all(failure(), copy()) -> {[ack()], copy()}.
+fail_all(Why, #copy{running = Running} = Copy) ->
+    Failure = outcome(Why, Running),
+    Result = {error, holt_store_error:original(Failure)},
+    Acks = [
+        {Job#job.number, Result, replies(Job, {error, outcome(Why, Job)})}
+     || Job <- [Running | later_jobs(Copy)]
+    ],
+    {Acks, Copy#copy{running = none, waiting = none, behind = [], failure = Failure}}.
+
+-spec later_jobs(copy()) -> [#job{}].
+later_jobs(#copy{waiting = none, behind = Behind}) -> Behind;
+later_jobs(#copy{waiting = Job, behind = Behind}) -> [Job | Behind].
+
+-spec outcome(failure(), #job{}) -> failure().
+outcome(Why, #job{doubt = none}) -> Why;
+outcome(Why, _InDoubt) -> {outcome_unknown, Why}.
 
 -spec not_stored(failure()) -> failure().
 not_stored({outcome_unknown, Why}) -> Why;

@@ -58,6 +58,7 @@
     copies = #{} :: #{entity() => holt_writer_copy:copy()},
     lanes = holt_writer_lanes:new() :: holt_writer_lanes:lanes(),
     sharing = holt_writer_sharing:new() :: holt_writer_sharing:sharing(),
+    rejections = holt_writer_rejections:new() :: holt_writer_rejections:rejections(),
     statements = #{} :: #{statement_id() => #statement{}},
     next_id = 1 :: statement_id(),
     places = holt_writer_places:new() :: holt_writer_places:places(),
@@ -122,7 +123,22 @@ admit(Entity, _Profile, _Key, #writer{copies = Copies} = Writer) when is_map_key
     Writer;
 admit(Entity, Profile, Key, #writer{copies = Copies} = Writer) ->
     Admitted = Writer#writer{copies = Copies#{Entity => holt_writer_copy:new(Profile, Key)}},
-    add({monitor, Entity}, Admitted).
+    pass_rejection(Entity, {Profile#profile.id, Key}, add({monitor, Entity}, Admitted)).
+
+%% An entity's first job is its load, so this arrives before any callback runs.
+-spec pass_rejection(entity(), {holt_entity_store:id(), Key :: binary()}, #writer{}) -> #writer{}.
+pass_rejection(Entity, Row, #writer{rejections = Rejections} = Writer) ->
+    case holt_writer_rejections:take(Row, Rejections) of
+        {Rejection, Others} ->
+            add({acknowledge, Entity, {0, Rejection, []}}, Writer#writer{rejections = Others});
+        none ->
+            Writer
+    end.
+
+-spec remember(holt_writer_rejections:rejection(), holt_writer_copy:copy(), #writer{}) -> #writer{}.
+remember(Rejection, Copy, #writer{rejections = Rejections, now = Now} = Writer) ->
+    Row = {(holt_writer_copy:profile(Copy))#profile.id, holt_writer_copy:key(Copy)},
+    Writer#writer{rejections = holt_writer_rejections:add(Row, Rejection, Now, Rejections)}.
 
 -spec update(entity(), fun((Copy) -> {[holt_writer_copy:ack()], Copy}), #writer{}) -> #writer{} when
     Copy :: holt_writer_copy:copy().
@@ -470,6 +486,8 @@ apply_result({Entity, Result}, Duration, {Paused, #writer{copies = Copies} = Wri
             {Paused#{Ms => Together}, replace(Entity, Copy, {[], Next}, Writer)};
         {again, Next} ->
             {Paused, put_first(Entity, Next, Writer)};
+        {remember, Rejection, Failed} ->
+            {Paused, replace(Entity, Copy, Failed, remember(Rejection, Copy, Writer))};
         Finished ->
             {Paused, replace(Entity, Copy, Finished, Writer)}
     end;

@@ -29,10 +29,8 @@ note(Results, Began, Now, Outage) ->
     end.
 
 -spec is_answer(holt_entity_store:result()) -> boolean().
-is_answer({in_doubt, _Token, Failure}) -> is_answer(Failure);
-is_answer({transient, Reason}) -> Reason =:= locked;
-is_answer({unknown, _Reason}) -> false;
-is_answer(_Other) -> true.
+is_answer(Result) ->
+    holt_store_error:cause(Result) =/= outage.
 
 %% @doc Returns whether the outage has lasted for the time limit of a statement, and goes on.
 -spec has_lasted(LimitMs :: pos_integer(), NowMs :: integer(), outage()) -> boolean().

@@ -21,11 +21,11 @@
 -define(FULL_MS, 30000).
 -define(FAULTS, [kill, stop, clock, messages, passivation, members, crash]).
 %% The map may lose changes if a node freezes or two copies run.
--define(SQL_FAULTS, [freeze, store, slow, outage, second_copy]).
+-define(SQL_FAULTS, [freeze, store, slow, outage, second_copy, constraint]).
 -define(FOCUSES, [
     waiting, deploys,
     batches, batches, streams, streams, outage, backlog, senders, parting, herd, hot,
-    alarms, erasure
+    alarms, erasure, constraint
 ]).
 
 %% Returns `ok', or a seed that fails and why.
@@ -315,6 +315,15 @@ focus(hot, #{config := Config} = Settings) ->
         faults_ms := 3000,
         callback_ms := [0, 0, 1],
         changes := 80
+    };
+%% Changes that share their writes with some that the table rejects.
+focus(constraint, Settings) ->
+    Settings#{
+        load := [call, retry, retry, casts],
+        entities := between(1, 2),
+        depth := between(0, 1),
+        load_ms := 20,
+        faults := [constraint]
     };
 focus(none, Settings) ->
     Settings.

@@ -85,7 +85,7 @@ alarm_failed(Node, Entity, Due) ->
 %% The rule
 
 is_of_store({outcome_unknown, Why}) -> is_of_store(Why);
-is_of_store({store_error, _}) -> true;
+is_of_store({store_error, Reason}) -> Reason =/= holt_sim_constraint:reason();
 is_of_store(Why) -> Why =:= timeout orelse Why =:= fenced.
 
 %% The entity waits for room in its backlog, and its alarm with it.

@@ -33,6 +33,7 @@ script(Depth) ->
         alarms => lists:flatmap(Alarm, alarm_keys()),
         deletes => setting(deletes) andalso chance(20),
         is_poison => setting(operator) =/= none andalso chance(setting(poison)),
+        violates => holt_sim_constraint:draw(),
         defers => chance(setting(defers)),
         answers => chance(30),
         then => one_of([stop, hibernate, grow, unindexable | lists:duplicate(17, none)])
@@ -56,11 +57,28 @@ changed(#outcome{value = Value} = Outcome) ->
 dump(Value) ->
     case setting(ballast) of
         <<>> -> Value;
-        Ballast -> {Value, Ballast}
+        Ballast -> {Value, shape(Value), Ballast}
     end.
 
-load({Value, _Ballast}) -> Value;
-load(Value) -> Value.
+%% A patch has to turn the shape of any value into that of any other.
+load({Value, Shape, _Ballast}) ->
+    ?ENSURE(Shape =:= shape(Value), {state_damaged, Value}),
+    Value;
+load(Value) ->
+    Value.
+
+%% Keys come and go, lists change at either end and in the middle, and terms change their type.
+shape(Value) ->
+    Some = fun(Salt, Terms) -> [T || T <- Terms, erlang:phash2({Value, Salt, T}, 3) > 0] end,
+    Types = [1, 1.0, [], [a | b], "text", [a], {a}, #{}],
+    #{
+        map => maps:from_list([{Key, Some(Key, [a, b])} || Key <- Some(map, [1, 1.0, x, y])]),
+        nested => {same, maps:from_keys(Some(nested, [a, b, c]), []), Some(text, "text")},
+        one_key => #{erlang:phash2(Value, 3) => []},
+        list => Some(list, [a, b, a, 1, 1.0, c]),
+        tuple => list_to_tuple(Some(tuple, [a, 1, 1.0])),
+        any => lists:nth(1 + erlang:phash2(Value, length(Types)), Types)
+    }.
 
 run(#run{callback = restore, arguments = [#{state := Dumped} = Row]}, Copy) ->
     case holt_sim:is_troubled(crash) andalso chance(30) of
@@ -95,7 +113,8 @@ restore(Row, Copy) ->
     end.
 
 init(Copy) ->
-    Continued = [message((script(0))#{deletes := false, then := none}) || chance(5)],
+    Harmless = #{deletes => false, violates => false, then => none},
+    Continued = [message(maps:merge(script(0), Harmless)) || chance(5)],
     holt_sim_turns:accepted(#result{value = 0, continues = [Id || {Id, _} <- Continued]}, Copy),
     Actions = [{continue, Message} || Message <- Continued],
     {ok, changed(#outcome{value = 0, actions = Actions})}.
@@ -112,6 +131,7 @@ handle(Id, Run, Copy) ->
 play(Id, #{deletes := Deletes} = Script, #run{callback = Callback} = Run, Copy) ->
     Key = holt_sim:id(),
     Value = value(Key, Script, Run, Copy),
+    holt_sim_constraint:made(Id, Value, Run),
     Now = holt_sim_entity:unix_ms(Copy),
     Alarms = [{Alarm, alarm(Action, Now)} || {Alarm, Action} <- map_get(alarms, Script)],
     Continued = [message(Later) || Later <- map_get(continues, Script)],

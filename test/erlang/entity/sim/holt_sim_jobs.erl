@@ -43,5 +43,8 @@ acknowledged(Copy, Number, Result) ->
 may_fail(Reason, Jobs, Copy) ->
     ?ENSURE(Jobs =/= [], {stopped_by_check, Copy}),
     ?ENSURE(Reason =/= bad_row andalso Reason =/= strange_row, {failed_by_other_type, Copy}),
+    %% A rejected change takes no earlier one with it, unless their rows are too large to keep.
+    IsRejected = Reason =:= holt_sim_constraint:reason() andalso holt_sim:setting(ballast) =:= <<>>,
+    ?ENSURE(not IsRejected orelse length(Jobs) =:= 1, {rejected_together, Copy}),
     HasTime = lists:any(fun({_, Until}) -> Until - holt_sim:now() > ?EARLY_MS end, Jobs),
     ?ENSURE(not (HasTime andalso lists:member(Reason, [busy, closed])), {not_repeated, Copy}).

@@ -197,12 +197,12 @@ returned(_Id, {exit, timeout}) ->
     ok;
 returned(Id, {exit, Why}) ->
     HasTime = holt_sim:now() < fetch({retried_until_ms, Id}, 0),
-    ?ENSURE(not HasTime orelse ends_retries(Why), {not_retried, Id, Why}),
+    ?ENSURE(not HasTime orelse ends_retries(Id, Why), {not_retried, Id, Why}),
     failed(Id, Why).
 
-ends_retries({outcome_unknown, Why}) -> ends_retries(Why);
-ends_retries({store_error, _}) -> false;
-ends_retries(Why) -> not lists:member(Why, [fenced, nodedown, killed, stopped]).
+ends_retries(Id, {outcome_unknown, Why}) -> ends_retries(Id, Why);
+ends_retries(Id, {store_error, Reason}) -> holt_sim_constraint:ends_retries(Id, Reason);
+ends_retries(_Id, Why) -> not lists:member(Why, [fenced, nodedown, killed, stopped]).
 
 %% Without a fault, only a deferred call can end with an unknown outcome.  Only such a call, or one
 %% to an entity with a small row, can lose its reply.

@@ -98,6 +98,7 @@ write(Write, Jobs, Process, Finish) ->
 
 written(_How, _Result, {done, Result}) -> Result;
 written(resent, fenced, Job) -> in_doubt(fenced, Job);
+written(resent, {rejected, _} = Failure, Job) -> in_doubt(Failure, Job);
 written(closed, Failure, Job) -> in_doubt(Failure, Job);
 written(strange_row, Failure, Job) -> in_doubt(Failure, Job);
 written(_How, Result, _Job) -> Result.
@@ -201,9 +202,14 @@ read(renew, Job, [Key, Token, none]) ->
 
 save(Job, [Key, Token, Data, Due]) ->
     fenced(Job, Key, Token, fun() ->
-        holt_sim_states:carried_in(Job, Data),
-        holt_sim_states:written(Job, Data, Due),
-        {ok, put_row(Key, Data, Due)}
+        case holt_sim_constraint:rejects(Data) of
+            true ->
+                {rejected, holt_sim_constraint:reason()};
+            false ->
+                holt_sim_states:carried_in(Job, Data),
+                holt_sim_states:written(Job, Data, Due),
+                {ok, put_row(Key, Data, Due)}
+        end
     end).
 
 delete(Job, [Key, Token]) ->

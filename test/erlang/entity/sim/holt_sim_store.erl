@@ -17,8 +17,27 @@ load(Node, Entity) ->
 submit(Node, Copy, Entity, #job{number = Number} = Job) ->
     at(0, Node, fun() ->
         put({last_job, Copy}, Number),
-        step(Node, {submit, Copy, profile(type(Entity)), holt_entity_key:encode(Entity), Job})
+        Key = holt_entity_key:encode(Entity),
+        step(Node, {submit, Copy, profile(type(Entity)), Key, numbered(Copy, Job)})
     end).
+
+%% The writer does not look at a row's time, which thus shows the job that a statement saves.
+numbered(Copy, #job{operation = {save, Row, Due}, number = Number} = Job) ->
+    note_write(Copy, Number),
+    Job#job{operation = {save, Row, {Due, Number}}};
+numbered(Copy, #job{operation = Operation, number = Number} = Job) ->
+    Operation =:= delete andalso note_write(Copy, Number),
+    Job.
+
+note_write(Copy, Number) ->
+    Previous = put({last_write_job, Copy}, Number),
+    put({covers, Copy, Previous}, Number - 1).
+
+%% A save covers all jobs before the next write.
+last_job(Copy, {_Type, [_Key, _Token, _Row, {_Due, Number}]}) ->
+    fetch({covers, Copy, Number}, get({last_job, Copy}));
+last_job(Copy, _Call) ->
+    get({last_job, Copy}).
 
 %% To the writer, the entities are of several types.
 type(Entity) ->
@@ -47,10 +66,10 @@ step(Node, Event) ->
 execute({start, Id, Copies, {Operation, Given}}, Node) ->
     Calls = [encoded(Operation, Call) || {_Type, Call} <- Given],
     IsShared = length(lists:ukeysort(1, Given)) > 1,
-    Jobs = [{{Copy, get({last_job, Copy})}, Call} || {Copy, Call} <- lists:zip(Copies, Calls)],
+    Jobs = lists:zip([{Copy, last_job(Copy, Of)} || {Copy, Of} <- lists:zip(Copies, Given)], Calls),
     [
-        put({index, Copy, get({last_job, Copy})}, holt_writer_row:index(Row))
-     || {Copy, {_Type, [_, _, Row, _]}} <- lists:zip(Copies, Given), Operation =:= save
+        put({index, Copy, Number}, holt_writer_row:index(Row))
+     || {{{Copy, Number}, _}, {_, [_, _, Row, _]}} <- lists:zip(Jobs, Given), Operation =:= save
     ],
     Keys = [Key || [Key | _] <- Calls],
     ?ENSURE(length(lists:usort(Keys)) =:= length(Keys), {key_twice_in_statement, Keys}),
@@ -73,6 +92,7 @@ execute({acknowledge, Copy, {Number, Result, Replies}}, _Node) ->
         {error, Why} -> holt_sim_states:failed(Copy, Number, Why);
         _ -> is_tuple(Result) andalso holt_sim_map:acknowledged(Copy)
     end,
+    [holt_sim_constraint:failed(From, Error) || {From, {error, Error}} <- Replies],
     [reply(From, Reply) || {From, Reply} <- Replies],
     holt_sim_entity:acknowledge(Copy, Number, Result);
 execute({kill, Id}, Node) ->
@@ -84,7 +104,7 @@ execute({publish, Type, Load}, Node) ->
 execute({monitor, _Copy}, _Node) ->
     ok.
 
-encoded(save, [Key, Token, Data, Due]) -> [Key, Token, holt_writer_row:to_binary(Data), Due];
+encoded(save, [Key, Token, Data, {Due, _}]) -> [Key, Token, holt_writer_row:to_binary(Data), Due];
 encoded(_Operation, Call) -> Call.
 
 with_size({ok, Token}, [_Key, _Token, Data, _Due]) -> {ok, Token, byte_size(Data)};

@@ -9,6 +9,7 @@
 
 -define(READ_ONLY, <<"25006">>).
 -define(NO_PRIVILEGE, <<"42501">>).
+-define(SEQUENCE_EXHAUSTED, <<"2200H">>).
 -define(INVALID_TEXT, <<"22P02">>).
 
 -spec classify(Reason :: term()) -> holt_store:error_class().
@@ -32,7 +33,7 @@ classify(Reason) ->
 %% A serialization failure, a deadlock, `lock_timeout' and `statement_timeout'
 class(Code) when Code =:= <<"40001">>; Code =:= <<"40P01">> -> transient;
 class(Code) when Code =:= <<"55P03">>; Code =:= <<"57014">> -> transient;
-class(?READ_ONLY) -> rejected;
+class(Code) when Code =:= ?READ_ONLY; Code =:= ?SEQUENCE_EXHAUSTED -> rejected;
 %% A missing column or privilege
 class(<<"42", _/binary>>) -> rejected;
 class(Code) ->
@@ -84,6 +85,7 @@ cause_in_shared(Reason) ->
 
 %% A bad value, a constraint, a limit, an exception in a trigger, or damaged data
 -spec is_row_code(SqlState :: binary() | none) -> boolean().
+is_row_code(?SEQUENCE_EXHAUSTED) -> false;
 is_row_code(<<"XX00", Digit>>) -> Digit =/= $0;
 is_row_code(<<Class:2/binary, _/binary>>) ->
     lists:member(Class, [<<"22">>, <<"23">>, <<"54">>, <<"P0">>]);
@@ -95,7 +97,7 @@ sqlstate(#{pg_code := <<_:5/binary>> = Code}) -> Code;
 sqlstate({error, _Severity, <<_:5/binary>> = Code, _Name, _Message, _Extra}) -> Code;
 sqlstate(#{code := <<_:5/binary>> = Code}) -> Code;
 sqlstate({code, <<_:5/binary>> = Code}) -> Code;
-sqlstate({code, [First, _, _, _, _] = Code}) when is_integer(First) -> list_to_binary(Code);
+sqlstate({code, [A, B, C, D, E]}) when is_integer(A + B + C + D + E) -> <<A, B, C, D, E>>;
 sqlstate([Head | Tail]) ->
     case sqlstate(Head) of
         none -> sqlstate(Tail);

@@ -1,0 +1,51 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Judges the errors of a store.  An error carries all that this needs, so a node that does not
+%% run the entity's type comes to the same result.
+-module(holt_store_error).
+
+-export([is_of_row/1, is_rejection/1, original/1, cause/1]).
+
+-export_type([cause/0]).
+
+%% `row': the data of one row.  `lock': another transaction has that row.  `refusal': the store
+%% answers, but may take no row, as when it is read-only.  `outage': it has given no clear answer.
+-type cause() :: none | row | lock | refusal | outage.
+
+%% @doc Returns whether an error lies in the data of the row, so that no repeat can succeed.  The
+%% class `rejected' proves only that nothing was stored.  Many stores pass on PostgreSQL's errors.
+-spec is_of_row(Reason :: term()) -> boolean().
+is_of_row({invalid_row, _Detail}) -> true;
+is_of_row({rolled_back, _OfAnotherChange}) -> false;
+is_of_row({sequence_behind, _Table, _Reason}) -> false;
+is_of_row(Reason) -> holt_postgres_error:is_of_one_row(Reason).
+
+%% @doc Returns whether a request has failed with such an error.
+-spec is_rejection(Failure :: term()) -> boolean().
+is_rejection({outcome_unknown, Why}) -> is_rejection(Why);
+is_rejection({store_error, Reason}) -> is_of_row(Reason);
+is_rejection(_Other) -> false.
+
+%% @doc Returns a failure with the store's own reason.  `rolled_back' tells a request that can be
+%% repeated that the rejected change may be another's.
+-spec original(Failure :: term()) -> term().
+original({outcome_unknown, Why}) -> {outcome_unknown, original(Why)};
+original({store_error, {rolled_back, Reason}}) -> {store_error, Reason};
+original(Failure) -> Failure.
+
+%% @doc Returns why the store has not performed an operation.  Fencing is no failure of the store.
+-spec cause(holt_entity_store:result()) -> cause().
+cause({in_doubt, _Token, Failure}) ->
+    cause(Failure);
+cause({transient, locked}) ->
+    lock;
+cause({transient, _Reason}) ->
+    outage;
+cause({Class, Reason}) when Class =/= ok ->
+    case is_of_row(Reason) of
+        true -> row;
+        false when Class =:= unknown -> outage;
+        false -> refusal
+    end;
+cause(_SuccessOrFenced) ->
+    none.
