@@ -47,8 +47,8 @@
 %% == Invalid rows ==
 %%
 %% If a write fails because of the row's own data, return `{error, {invalid_row, Detail}}' or
-%% PostgreSQL's error. That ends a call's `retry' and drops an ordinary cast. After any other error,
-%% also a `rejected' one, those are repeated.
+%% PostgreSQL's error. That ends a call's `retry' and drops an ordinary cast. After any other error
+%% those are repeated, but casts only for five minutes if it is `rejected' and the checks pass.
 %%
 %% == Health checks ==
 %%

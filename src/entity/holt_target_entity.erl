@@ -434,8 +434,21 @@ instance({Type, _Id}) ->
     Type.
 
 -spec is_outage(address(), Why :: term()) -> boolean().
-is_outage(_Entity, Why) ->
-    holt_entity_retry:is_outage(Why).
+is_outage({Type, _Id}, Why) ->
+    holt_entity_retry:is_outage(Why) andalso not may_be_of_row(Why, holt_entity_config:find(Type)).
+
+%% A custom store that passes its checks may refuse this one row for ever.  The casts behind it
+%% would then never go.
+-spec may_be_of_row(Why :: term(), holt_entity_config:config() | holt_nif:invalid()) -> boolean().
+may_be_of_row({outcome_unknown, Why}, Config) ->
+    may_be_of_row(Why, Config);
+may_be_of_row({store_error, Reason}, #{store := Store}) ->
+    case holt_store_evidence:last(Store) of
+        {error, _} -> false;
+        _PassedOrUnchecked -> holt_entity_store:may_be_of_row(Reason, Store)
+    end;
+may_be_of_row(_Why, _Config) ->
+    false.
 
 -spec recast(address(), term()) -> {module(), atom(), [term()]}.
 recast(Entity, {?REPEAT, _, _} = Repeat) -> {holt_outbox, send, [{?MODULE, Entity}, Repeat]};

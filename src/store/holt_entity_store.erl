@@ -13,7 +13,7 @@
 -module(holt_entity_store).
 
 -export([open/2, with_concurrency/2, with_owner/2, child_specs/1, replica_specs/1]).
--export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1]).
+-export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1, may_be_of_row/2]).
 -export([map/1, is_complete/1]).
 -export([call/3, call_repeatedly/3, check/3, claim/1, await_late_writes/2, release/1]).
 -export([offers_index/1, select/2, count/3, doubtful/3, index/3]).
@@ -184,6 +184,13 @@ is_complete(#store{module = Module, handle = Handle}) when ?IS_MAP(Module) ->
     holt_store_map_peers:is_complete(Handle);
 is_complete(_Store) ->
     true.
+
+%% @doc Returns whether a custom store has refused a write without saying if the row is the cause.
+-spec may_be_of_row(Reason :: term(), store()) -> boolean().
+may_be_of_row(_Reason, #store{module = Module}) when ?IS_POSTGRES(Module) ->
+    false;
+may_be_of_row(Reason, Store) ->
+    holt_store_error:is_unexplained(classified({error, Reason}, Store)).
 
 -spec child_specs(store()) -> [supervisor:child_spec()].
 child_specs(#store{module = Module, handle = Handle}) ->

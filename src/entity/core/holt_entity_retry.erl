@@ -6,7 +6,7 @@
 %% again only under a ticket, by which the entity recognises it.
 -module(holt_entity_retry).
 
--export([new/0, new/1, of_casts/2, judge/4, note/2, failure/1, is_unsure/1, give_up/1]).
+-export([new/0, new/1, judge/4, note/2, failure/1, is_unsure/1, give_up/1]).
 -export([is_outage/1]).
 
 -export_type([history/0, verdict/0]).
@@ -39,12 +39,6 @@ new() ->
 -spec new(IsRepeat :: boolean()) -> history().
 new(IsRepeat) ->
     #history{is_unsure = IsRepeat}.
-
-%% @doc Returns the history of a batch of casts.  A ticket is used after its deadline only if an
-%% earlier courier has left its outcome unknown.
--spec of_casts(ticket(), UnixMs :: integer()) -> history().
-of_casts({DeadlineMs, _}, Now) -> #history{is_unsure = DeadlineMs =< Now};
-of_casts(none, _Now) -> #history{}.
 
 %% @doc Judges an attempt that the entity has refused, or that has ended without a reply.
 -spec judge({error | exit, term()}, Operation :: term(), ticket(), history()) -> verdict().

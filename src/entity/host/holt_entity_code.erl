@@ -7,6 +7,7 @@
 
 -define(MODULES, [
     holt_call,
+    holt_cast_delivery,
     holt_entity_activation,
     holt_entity_admission,
     holt_entity_after_save,
@@ -44,6 +45,7 @@
     holt_entity_span,
     holt_entity_state,
     holt_entity_streams,
+    holt_last_batches,
     holt_news,
     holt_orders,
     holt_peer_clock,

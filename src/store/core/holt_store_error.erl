@@ -4,7 +4,7 @@
 %% run the entity's type comes to the same result.
 -module(holt_store_error).
 
--export([is_of_row/1, is_rejection/1, original/1, cause/1]).
+-export([is_of_row/1, is_unexplained/1, is_rejection/1, original/1, cause/1]).
 
 -export_type([cause/0]).
 
@@ -19,6 +19,12 @@ is_of_row({invalid_row, _Detail}) -> true;
 is_of_row({rolled_back, _OfAnotherChange}) -> false;
 is_of_row({sequence_behind, _Table, _Reason}) -> false;
 is_of_row(Reason) -> holt_postgres_error:is_of_one_row(Reason).
+
+%% @doc Returns whether a refusal does not say if it is of one row or of all.
+-spec is_unexplained(holt_entity_store:result()) -> boolean().
+is_unexplained({rejected, {rolled_back, _OfAnotherChange}}) -> false;
+is_unexplained({rejected, Reason}) -> holt_postgres_error:classify(Reason) =:= unknown;
+is_unexplained(_Other) -> false.
 
 %% @doc Returns whether a request has failed with such an error.
 -spec is_rejection(Failure :: term()) -> boolean().

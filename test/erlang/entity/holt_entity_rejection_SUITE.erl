@@ -181,7 +181,9 @@ only_errors_of_the_row_are_final(_Config) ->
     Codes = [<<"25006">>, <<"42501">>, <<"55P03">>, <<"2200H">>],
     Others = [locked, maintenance, {missing_table, <<"t">>} | lists:flatmap(OfDrivers, Codes)],
     ?assertEqual([{done, false}], lists:usort(lists:map(Judge, Final))),
-    ?assertEqual([{pause, true}], lists:usort(lists:map(Judge, Others))).
+    ?assertEqual([{pause, true}], lists:usort(lists:map(Judge, Others))),
+    IsUnexplained = fun(Reason) -> holt_store_error:is_unexplained({rejected, Reason}) end,
+    ?assertEqual([too_wide], lists:filter(IsUnexplained, [too_wide | OfDrivers(<<"25006">>)])).
 
 %%--------------------------------------------------------------------
 

@@ -61,7 +61,7 @@ result(CountOrNoRoom) -> CountOrNoRoom.
 unless_outage(How, Why) ->
     case holt_entity_retry:is_outage(Why) of
         false -> {How, Why};
-        _ -> {outage, Why}
+        true -> {outage, Why}
     end.
 
 ended(Result, Node, Entity) ->
