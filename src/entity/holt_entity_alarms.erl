@@ -9,14 +9,17 @@
 %%
 %% `all' begins with the oldest alarm.  `recent' takes only those that have become due since its
 %% last poll, so a backlog or failing alarms do not delay a new one.  `undated' finds the rows that
-%% were written without `expire_ms', which would never become due.  `inherited' wakes the entities
-%% whose alarms have failed on a node that has stopped, since their rows are not due until the end
-%% of a pause.
+%% were written without `expire_ms', which would never become due.
+%%
+%% {@link holt_alarm_memory} decides which of the rows to wake.  The processes restart together,
+%% since it waits for the answer of each worker.
 -module(holt_entity_alarms).
 
--export([child_specs/1, start_link/2, pass_on/1]).
+-behaviour(supervisor).
+
+-export([child_specs/1, start_link/2, init/1]).
 %% For spawn
--export([init/2, wake/3]).
+-export([run/2, wake/3]).
 
 -define(PAGE, 500).
 -define(WORKERS_MAX, 32).
@@ -25,15 +28,14 @@
 -define(WAKE_MS, 5000).
 %% After this time `recent' leaves the rest of its alarms to `all'.
 -define(RECENT_MS, 1000).
-%% An entity that has work with its row is asked again after at most this time.
--define(LATER_MS_MAX, 60000).
 %% `undated' reads all keys.  It does so again after the first time if it has found a row, since the
 %% members may have changed meanwhile, and otherwise after the second.
 -define(SCAN_SOON_MS, 60000).
 -define(SCAN_MS, 86400000).
 
 -type config() :: holt_entity_config:config().
--type role() :: all | recent | undated | inherited.
+-type role() :: all | recent | undated.
+-type row() :: holt_store:alarm().
 
 -record(sweep, {
     config :: config(),
@@ -42,22 +44,28 @@
     %% Tags the exits of the workers that count: not the slow ones, nor those of earlier sweeps.
     tag :: reference(),
     slow_at :: holt_deadline:deadline(),
-    running = 0 :: non_neg_integer(),
-    overdue = 0 :: non_neg_integer()
+    running = 0 :: non_neg_integer()
 }).
 
--spec child_specs(config()) -> [supervisor:child_spec()].
-child_specs(Config) ->
-    [
-        #{id => {?MODULE, Role}, start => {?MODULE, start_link, [Role, Config]}}
-     || Role <- [all, recent, undated, inherited], is_needed(Role, Config)
-    ].
-
 %% A poll would have no test's connection.
+-spec child_specs(config()) -> [supervisor:child_spec()].
+child_specs(#{sandbox := true}) ->
+    [];
+child_specs(Config) ->
+    [#{id => ?MODULE, start => {supervisor, start_link, [?MODULE, Config]}, type => supervisor}].
+
+%% @private
+-spec init(config()) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
+init(Config) ->
+    Table = #{id => table, start => {holt_alarm_table, start_link, [Config]}},
+    Pollers = [
+        #{id => Role, start => {?MODULE, start_link, [Role, Config]}}
+     || Role <- [all, recent, undated], is_needed(Role, Config)
+    ],
+    {ok, {#{strategy => one_for_all, intensity => 5, period => 10}, [Table | Pollers]}}.
+
 -spec is_needed(role(), config()) -> boolean().
-is_needed(_Role, #{sandbox := true}) ->
-    false;
-is_needed(Role, _Config) when Role =:= all; Role =:= inherited ->
+is_needed(all, _Config) ->
     true;
 is_needed(recent, Config) ->
     holt_entity_config:has_deadlines(Config);
@@ -66,43 +74,23 @@ is_needed(undated, #{expire_ms := Ms, store := Store}) ->
 
 -spec start_link(role(), config()) -> {ok, pid()}.
 start_link(Role, Config) ->
-    Pid = proc_lib:spawn_link(?MODULE, init, [Role, Config]),
-    _ = Role =:= inherited andalso register(inheritor(Config), Pid),
-    {ok, Pid}.
-
--spec inheritor(config()) -> atom().
-inheritor(#{name := Name}) ->
-    holt_atom:derive("holt.", Name, ".alarms").
-
-%% @doc Has another member wake the entities that have stored a pause on this node, which runs none
-%% of them any more.  If that message is lost, their alarms run when the pauses end.
--spec pass_on(config()) -> ok.
-pass_on(#{supervisor := Sup} = Config) ->
-    Ids = holt_alarm_table:paused(Config),
-    case Ids =/= [] andalso holt_elsewhere:nodes(Sup) of
-        [Node | _] ->
-            _ = erlang:send({inheritor(Config), Node}, {inherit, Ids}, [noconnect, nosuspend]),
-            ok;
-        _NoIdOrNoMember ->
-            ok
-    end.
+    {ok, proc_lib:spawn_link(?MODULE, run, [Role, Config])}.
 
 %% @private
--spec init(role(), config()) -> no_return().
-init(undated, Config) ->
+-spec run(role(), config()) -> no_return().
+run(undated, Config) ->
     scan_forever(Config);
-init(inherited, Config) ->
-    inherit_forever(Config);
-init(Role, Config) ->
+run(Role, Config) ->
     Now = os:system_time(millisecond),
     loop(Role, #{began => holt_deadline:new(0), now_ms => Now, result => {ok, []}}, ok, Config).
 
 -spec loop(all | recent, Last :: holt_poller:page(), Before :: ok | {error, term()}, config()) ->
     no_return().
 loop(Role, Last, Before, #{name := Name, store := Store, poll_ms := Ms} = Config) ->
-    Page = holt_poller:ask(Store, start_of(Role, Last), {patience(Last), map_get(began, Last), Ms}),
+    After = start_of(Role, Last),
+    Page = holt_poller:ask(Store, After, {patience(Last), map_get(began, Last), Ms}),
     ok = drop_exits(),
-    Result = poll(Role, Page, Config),
+    Result = poll(Role, After, Page, Config),
     case {Role, Before, Result} of
         {all, ok, {error, Why}} -> ok = holt_entity_log:no_alarms(Name, Why);
         _ -> ok
@@ -115,7 +103,7 @@ patience(#{result := {ok, []}}) -> until_found;
 patience(_Last) -> once.
 
 -spec start_of(all | recent, Last :: holt_poller:page()) -> holt_store:alarm().
-start_of(all, _Last) -> {-1, <<>>};
+start_of(all, _Last) -> holt_alarm_memory:start();
 start_of(recent, #{now_ms := Ms}) -> {Ms, <<>>}.
 
 -spec scan_forever(config()) -> no_return().
@@ -126,19 +114,6 @@ scan_forever(#{poll_ms := Ms} = Config) ->
     ok = scan(<<>>, ?SCAN_MS, new_sweep(Now, holt_deadline:timeout_ms(infinity), Config)),
     scan_forever(Config).
 
--spec inherit_forever(config()) -> no_return().
-inherit_forever(#{store := Store} = Config) ->
-    receive
-        {inherit, Ids} ->
-            Now = os:system_time(millisecond),
-            Alarms = [{Id, Now} || holt_entity_lease:may_wake(Config), Id <- Ids],
-            Sweep = new_sweep(Now, holt_deadline:timeout_ms(infinity), Config),
-            {ok, _} = wake_all(if_writable(Alarms, Store), Sweep);
-        _ExitOfWorker ->
-            ok
-    end,
-    inherit_forever(Config).
-
 -spec drop_exits() -> ok.
 drop_exits() ->
     receive
@@ -146,20 +121,20 @@ drop_exits() ->
     after 0 -> ok
     end.
 
--spec poll(all | recent, holt_poller:page(), config()) -> ok | {error, term()}.
-poll(all, #{now_ms := Now} = Page, Config) ->
-    ok = holt_alarm_table:purge(Config),
-    case sweep(Page, new_sweep(Now, holt_deadline:timeout_ms(infinity), Config)) of
-        {ok, #sweep{config = #{name := Name}, overdue = Overdue}} ->
+-spec poll(all | recent, After :: row(), holt_poller:page(), config()) -> ok | {error, term()}.
+poll(all, After, #{now_ms := Now} = Page, #{name := Name} = Config) ->
+    ok = holt_entity_stuck:purge(),
+    case sweep(After, Page, new_sweep(Now, holt_deadline:timeout_ms(infinity), Config)) of
+        ok ->
+            Overdue = holt_alarm_table:swept(Config, Now),
             holt_entity_metrics:set(Name, entity_alarms_overdue, Overdue);
         {error, Why} ->
             {error, Why}
     end;
-poll(recent, #{now_ms := Now} = Page, Config) ->
-    case sweep(Page, new_sweep(Now, ?RECENT_MS, Config)) of
-        {ok, _Sweep} -> ok;
-        {error, Why} -> {error, Why}
-    end.
+poll(recent, _After, #{result := {ok, []}}, _Config) ->
+    ok;
+poll(recent, After, #{now_ms := Now} = Page, Config) ->
+    sweep(After, Page, new_sweep(Now, ?RECENT_MS, Config)).
 
 -spec new_sweep(NowMs :: integer(), Ms :: non_neg_integer(), config()) -> #sweep{}.
 new_sweep(Now, Ms, Config) ->
@@ -172,35 +147,40 @@ new_sweep(Now, Ms, Config) ->
     }.
 
 %% A later page may have rows that have become due since.  Leaving them out lets the sweep end.
--spec sweep(holt_poller:page(), #sweep{}) -> {ok, #sweep{}} | {error, term()}.
-sweep(#{result := {ok, Found}}, #sweep{config = #{store := Store}, now = Now} = Sweep) ->
-    Alarms = [Alarm || {Due, _} = Alarm <- Found, Due =< Now],
-    Own = own(Alarms, Sweep),
-    _ = Own =:= [] orelse holt_entity_places:await_room(Sweep#sweep.config),
-    Overdue = length([Alarm || Alarm <- Own, is_overdue(Alarm, Sweep)]),
-    Counted = Sweep#sweep{overdue = Sweep#sweep.overdue + Overdue},
-    case {wake_all(if_writable(Own, Store), Counted), holt_poller:is_full(Alarms)} of
-        {{ok, Next}, true} -> sweep(next_page(Store, Alarms), Next);
-        _FinishedOrLate -> {ok, Counted}
+-spec sweep(After :: row(), holt_poller:page(), #sweep{}) -> ok | {error, term()}.
+sweep(After, #{result := {ok, Found}}, #sweep{config = Config, now = Now} = Sweep) ->
+    Rows = [Row || {Due, _} = Row <- Found, Due =< Now],
+    IsFull = length(Rows) >= holt_poller:page_size(),
+    Last =
+        case IsFull of
+            true -> lists:last(Rows);
+            false -> {Now + 1, <<>>}
+        end,
+    Ready = holt_alarm_table:found(Config, {After, Last}, own(Rows, Sweep)),
+    case wake_all(if_allowed(Ready, Config), Sweep) of
+        {ok, Next} when IsFull -> go_on(After =:= holt_alarm_memory:start(), Last, Next);
+        _FinishedOrLate -> ok
     end;
-sweep(#{result := {error, Why}}, _Sweep) ->
+sweep(_After, #{result := {error, Why}}, _Sweep) ->
     {error, Why}.
 
+-spec go_on(WasFirstPage :: boolean(), Last :: row(), #sweep{}) -> ok | {error, term()}.
+go_on(true, Last, #sweep{config = Config} = Sweep) ->
+    {After, Ready} = holt_alarm_table:skip(Config, Last),
+    {ok, Next} = wake_all(if_allowed(Ready, Config), Sweep),
+    go_on(false, After, Next);
+go_on(false, Last, #sweep{config = #{store := Store}} = Sweep) ->
+    sweep(Last, holt_poller:ask(Store, Last, at_once), Sweep).
+
 %% While the store fails its checks, each poll would activate all these entities in vain.
--spec if_writable([Alarm], holt_entity_store:store()) -> [Alarm].
-if_writable(Alarms, Store) ->
+-spec if_allowed([row()], config()) -> [row()].
+if_allowed([], _Config) ->
+    [];
+if_allowed(Rows, #{store := Store} = Config) ->
     case holt_store_evidence:last(Store) of
         {error, _} -> [];
-        _PassedOrUnchecked -> Alarms
+        _PassedOrUnchecked -> [Row || holt_entity_lease:may_wake(Config), Row <- Rows]
     end.
-
--spec next_page(holt_entity_store:store(), [holt_store:alarm(), ...]) -> holt_poller:page().
-next_page(Store, Alarms) ->
-    holt_poller:ask(Store, lists:last(Alarms), at_once).
-
--spec is_overdue({Id :: term(), Due :: integer()}, #sweep{}) -> boolean().
-is_overdue({Id, Due}, #sweep{config = #{poll_ms := Ms} = Config, now = Now}) ->
-    Due + 2 * Ms < Now andalso not holt_alarm_table:is_attended(Config, Id, Due).
 
 -spec scan(After :: holt_store:key(), PauseMs :: pos_integer(), #sweep{}) -> ok.
 scan(After, PauseMs, #sweep{config = #{store := Store, poll_ms := Ms}, now = Now} = Sweep) ->
@@ -221,17 +201,17 @@ scan(After, PauseMs, #sweep{config = #{store := Store, poll_ms := Ms}, now = Now
             scan(After, PauseMs, Sweep)
     end.
 
--spec own([holt_store:alarm()], #sweep{}) -> [{Id :: term(), Due :: integer()}].
+-spec own([row()], #sweep{}) -> [row()].
 own(Alarms, #sweep{config = #{supervisor := Sup} = Config}) ->
     [
-        {Id, Due}
+        {Due, Key}
      || Alarms =/= [] andalso holt_entity_lease:may_wake(Config),
         {Due, Key} <- Alarms,
         {ok, Id} <- [holt_entity_key:decode(Key)],
         holt_distribution:in_line(Sup, Id, []) =:= {ok, {Sup, node()}}
     ].
 
--spec wake_all([{Id :: term(), Due :: integer()}], #sweep{}) -> {ok, #sweep{}} | late.
+-spec wake_all([row()], #sweep{}) -> {ok, #sweep{}} | late.
 wake_all([], Sweep) ->
     {ok, Sweep};
 wake_all(Alarms, #sweep{running = ?WORKERS_MAX, tag = Tag, deadline = Deadline} = Sweep) ->
@@ -246,13 +226,13 @@ wake_all(Alarms, #sweep{running = ?WORKERS_MAX, tag = Tag, deadline = Deadline} 
             after Ms -> wake_all(Alarms, Sweep)
             end
     end;
-wake_all([{Id, Due} | Alarms], #sweep{config = Config, running = Running, tag = Tag} = Sweep) ->
-    case holt_alarm_table:claim(Config, Id, Due, ?WAKE_MS) of
-        true ->
-            _ = spawn_opt(?MODULE, wake, [Config, Id, Due], [link, {monitor, [{tag, Tag}]}]),
-            wake_all(Alarms, Sweep#sweep{running = Running + 1});
-        false ->
-            wake_all(Alarms, Sweep)
+wake_all([Row | Alarms], #sweep{config = Config, running = Running, tag = Tag} = Sweep) ->
+    case holt_alarm_table:claim(Config, Row, Sweep#sweep.now) of
+        none ->
+            wake_all(Alarms, Sweep);
+        How ->
+            _ = spawn_opt(?MODULE, wake, [Config, Row, How], [link, {monitor, [{tag, Tag}]}]),
+            wake_all(Alarms, Sweep#sweep{running = Running + 1})
     end.
 
 %% Slow handlers must not hold up other alarms.  Their workers end within `WAKE_MS', which bounds
@@ -265,18 +245,38 @@ without_slow(#sweep{config = #{store := Store}} = Sweep) ->
     end.
 
 %% @private
--spec wake(config(), Id :: term(), Due :: integer()) -> ok.
-wake(#{name := Name} = Config, Id, Due) ->
-    Options = #{timeout => ?WAKE_MS, retry => false, confirm => false},
-    case holt_target_entity:request(Name, Id, wake, Options) of
-        {ok, {later, AlarmMs}} ->
-            OverdueMs = os:system_time(millisecond) - Due,
-            Ms = lists:min([AlarmMs, max(0, OverdueMs div 2), ?LATER_MS_MAX]),
-            true = holt_alarm_table:postpone(Config, Id, Due, Ms),
-            _ = AlarmMs =:= infinity andalso holt_entity_stuck:forget_alarm({Name, Id}, unnamed),
+-spec wake(config(), row(), wake | tend) -> ok.
+wake(#{name := Name} = Config, {Due, Key} = Row, How) ->
+    {ok, Id} = holt_entity_key:decode(Key),
+    case ask(How, {Name, Id}) of
+        {ok, Answer} ->
+            none = holt_alarm_table:answered(Config, Row, {ok, Answer}),
+            holt_entity_stuck:woken({Name, Id}, Due, Answer);
+        {exit, timeout} ->
+            none = holt_alarm_table:answered(Config, Row, timeout),
             ok;
-        {ok, _} ->
-            holt_entity_stuck:forget({{Name, Id}, {alarm, Due}});
         {_ExitOrInvalid, Why} ->
-            holt_alarm_table:wake_failed(Config, Id, Due, Why)
+            {failed, Failures, Ms} =
+                holt_alarm_table:answered(Config, Row, {failed, cause({Name, Id}, Why)}),
+            Figures = #{count => 1, failures => Failures, backoff_ms => Ms},
+            ok = holt_entity_stuck:wake_failed({Name, Id}, Due, Why, Figures),
+            holt_entity_log:alarm_failed(Name, Id, unnamed, Why, Figures)
+    end.
+
+%% Release 0.6.0 takes `tend' for an audit.  It delivers its casts then, and does nothing else.
+-spec ask(wake | tend, holt_entity_outbox:address()) -> holt_target:result().
+ask(wake, Entity) ->
+    holt_target_entity:deliver(Entity, wake, ?WAKE_MS);
+ask(tend, Entity) ->
+    case holt_target_entity:deliver(Entity, holt_entity_protocol:audit(tend), ?WAKE_MS) of
+        {ok, {_Pid, confirmed}} -> {ok, {queued, true}};
+        {ok, {_Pid, Answer}} -> {ok, Answer};
+        Failure -> Failure
+    end.
+
+-spec cause(holt_entity_outbox:address(), Why :: term()) -> entity | outage.
+cause(Entity, Why) ->
+    case holt_target_entity:is_outage(Entity, Why) of
+        true -> outage;
+        false -> entity
     end.

@@ -42,7 +42,7 @@
     supervisor := atom(),
     host := atom(),
     lru := atom(),
-    backoff := atom(),
+    alarms := atom(),
     places := atom(),
     atom() => term()
 }.
@@ -112,7 +112,7 @@ parse(Module, Options) ->
             supervisor => Sup,
             host => holt_children:host_name(Sup),
             lru => holt_atom:derive("holt.", Module, ".lru"),
-            backoff => holt_atom:derive("holt.", Module, ".backoff"),
+            alarms => holt_atom:derive("holt.", Module, ".due"),
             places => holt_atom:derive("holt.", Module, ".places")
         }}
     catch

@@ -6,7 +6,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([event/5, notice/3, failed/3, dropped/4, dropped_in_stop/3, no_alarms/2, cast_failed/4]).
--export([alarm_paused/5, context_failed/4]).
+-export([alarm_failed/5, context_failed/4]).
 -export([status/2, not_synchronized/2, killed/3, shared_table/1]).
 
 -define(ALARM_TIMES, "whole milliseconds below 2^62, {at, UnixMs}, {at, DateTime} or cancel").
@@ -21,6 +21,8 @@ notice(#{name := Name}, Id, {passivated, Reason}) ->
     event(Name, Id, passivate, #{count => 1}, #{reason => Reason});
 notice(#{name := Name}, Id, {after_save_failed, Why}) ->
     after_save_failed(Name, Id, Why);
+notice(#{name := Name}, Id, {alarm_survived, Key, Why, Ms}) ->
+    alarm_survived(Name, Id, Key, Why, Ms);
 notice(#{name := Name}, Id, {discarded, What}) ->
     discarded(Name, Id, What);
 notice(#{name := Name}, Id, overloaded) ->
@@ -77,11 +79,14 @@ describe({alarm, unnamed}) ->
 describe({alarm, {named, Name}}) ->
     ["its alarm ", holt_error:show(Name, 10)].
 
--spec alarm_paused(module(), Id :: term(), holt_entity_schedule:key(), term(), Figures :: map()) ->
+-spec alarm_failed(module(), Id :: term(), holt_entity_schedule:key(), term(), Figures :: map()) ->
     ok.
-alarm_paused(Name, Id, Key, Why, #{backoff_ms := Ms} = Figures) ->
+alarm_failed(Name, Id, Key, Why, Figures) ->
     Metadata = maps:from_list([{reason, Why} | [{alarm, Alarm} || {named, Alarm} <- [Key]]]),
-    ok = event(Name, Id, alarm_failure, Figures, Metadata),
+    event(Name, Id, alarm_failure, Figures, Metadata).
+
+-spec alarm_survived(module(), Id :: term(), holt_entity_schedule:key(), term(), integer()) -> ok.
+alarm_survived(Name, Id, Key, Why, Ms) ->
     _ =
         may_say(Name, Id, states) andalso
             ?LOG_ERROR(

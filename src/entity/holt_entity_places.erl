@@ -13,7 +13,7 @@
 %% For entities
 -export([watch/1, ask/2, ask_again/2, leave/1]).
 %% For the poller
--export([await_room/1]).
+-export([room/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -export_type([question/0]).
@@ -31,8 +31,7 @@
     config :: config(),
     queue :: holt_place_queue:queue(),
     entities = #{} :: #{pid() => {Monitor :: reference(), question()}},
-    is_rechecking = false :: boolean(),
-    pollers = [] :: [gen_server:from()]
+    is_rechecking = false :: boolean()
 }).
 
 -spec child_specs(config()) -> [supervisor:child_spec()].
@@ -68,12 +67,12 @@ ask_again(#{places := Name}, _Question) -> gen_server:cast(Name, {ask_again, sel
 leave(#{places := Name}) ->
     gen_server:cast(Name, {leave, self()}).
 
-%% @doc Waits until further entities may be woken for their alarms.
--spec await_room(config()) -> ok.
-await_room(#{concurrency := infinity}) ->
-    ok;
-await_room(#{places := Name}) ->
-    gen_server:call(Name, await_room, infinity).
+%% @doc Returns how many further entities may be woken for their alarms.
+-spec room(config()) -> non_neg_integer() | infinity.
+room(#{concurrency := infinity}) ->
+    infinity;
+room(#{places := Name}) ->
+    gen_server:call(Name, room, infinity).
 
 %% @private
 -spec init(config()) -> {ok, #data{}}.
@@ -81,9 +80,9 @@ init(#{concurrency := Places} = Config) ->
     {ok, publish(#data{config = Config, queue = holt_place_queue:new(Places)})}.
 
 %% @private
--spec handle_call(await_room, gen_server:from(), #data{}) -> {noreply, #data{}}.
-handle_call(await_room, From, #data{pollers = Pollers} = Data) ->
-    {noreply, publish(Data#data{pollers = [From | Pollers]})}.
+-spec handle_call(room, gen_server:from(), #data{}) -> {reply, non_neg_integer(), #data{}}.
+handle_call(room, _From, #data{queue = Queue} = Data) ->
+    {reply, max(0, ?ALARMS_MAX - holt_place_queue:waiting(alarm, Queue)), Data}.
 
 %% @private
 -spec handle_cast(Message, #data{}) -> {noreply, #data{}} when
@@ -136,14 +135,7 @@ notify(Granted, #data{entities = Entities}) ->
     ok.
 
 -spec publish(#data{}) -> #data{}.
-publish(#data{config = #{name := Type}, queue = Queue, pollers = Pollers} = Data) ->
-    Alarms = holt_place_queue:waiting(alarm, Queue),
-    Waiting = Alarms + holt_place_queue:waiting(cast, Queue),
+publish(#data{config = #{name := Type}, queue = Queue} = Data) ->
+    Waiting = holt_place_queue:waiting(alarm, Queue) + holt_place_queue:waiting(cast, Queue),
     ok = holt_entity_metrics:set(Type, entity_handler_queue, Waiting),
-    case Alarms < ?ALARMS_MAX of
-        true ->
-            lists:foreach(fun(From) -> gen_server:reply(From, ok) end, Pollers),
-            Data#data{pollers = []};
-        false ->
-            Data
-    end.
+    Data.

@@ -29,7 +29,7 @@
     {call | cast, term()}
     | {casts, [term(), ...]}
     | {stream, holt_entity_streams:delivery()}
-    | {audit, {close | any, stream()}}
+    | {audit, {close | any, stream() | tend}}
     | {audit, {repair, {retry | discard, holt_entity_repair:item()}}}
     | {audit, {fire_alarm, Name :: term()}}
     | {audit, {erase, casts}}
@@ -45,8 +45,9 @@
 close(Stream) ->
     {audit, {close, Stream}}.
 
-%% @doc Returns the operation that asks a sender whether a stream is closed.
--spec audit(stream()) -> operation().
+%% @doc Returns the operation that asks a sender whether a stream is closed.  With `tend' it is
+%% the wake that starts no alarm ({@link holt_alarm_memory}).
+-spec audit(stream() | tend) -> operation().
 audit(Stream) ->
     {audit, {any, Stream}}.
 
@@ -143,6 +144,7 @@ operation({casts, _} = Casts) -> {Casts, cast, background};
 operation({stream, _} = Delivery) -> {Delivery, stored_cast, background};
 operation({audit, {close, Stream}}) -> {{close, Stream}, other, background};
 operation({audit, {repair, {Action, Item}}}) -> {{repair, Action, Item}, other, call};
+operation({audit, {any, tend}}) -> {tend, other, background};
 operation({audit, {any, Stream}}) -> {{audit, Stream}, other, background};
 operation({audit, {fire_alarm, Name}}) -> {{fire_alarm, {named, Name}}, call, call};
 operation({audit, {erase, casts}}) -> {erase, other, call};

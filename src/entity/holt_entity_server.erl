@@ -173,13 +173,7 @@ init(Name, Id) ->
     Alias = alias(),
     Sandbox = holt_sandbox_times:new({Name, Id}),
     #now{ms = Ms, unix_ms = UnixMs} = Now = read_clocks(Sandbox),
-    Identity = #{
-        config => Config,
-        id => Id,
-        self => self(),
-        seed => {Alias, UnixMs},
-        failed_alarm => holt_alarm_table:failed_alarm(Config, Id)
-    },
+    Identity = #{config => Config, id => Id, self => self(), seed => {Alias, UnixMs}},
     {Machine, Effects} = holt_entity_machine:new(Identity, Now),
     Data = #data{
         config = Config,
@@ -586,10 +580,12 @@ perform({check_callers, Callers}, _Data) ->
 perform({emit, {activated, IsStored}}, #data{config = #{name := Name}, id = Id, began = Began}) ->
     Measurements = #{duration => erlang:monotonic_time() - Began},
     holt_entity_log:event(Name, Id, activate, Measurements, #{stored => IsStored});
-perform({emit, {alarm_failed, Due, Why}}, #data{config = Config, id = Id}) ->
-    holt_alarm_table:alarm_failed(Config, Id, Due, Why);
-perform({emit, {alarm_paused, Key, Due, Why, Figures}}, #data{config = Config, id = Id}) ->
-    holt_alarm_table:alarm_paused(Config, Id, {Key, Due}, Why, Figures);
+perform({emit, {alarm_paused, Key, Due, Why, Figures}}, #data{config = #{name := Name}, id = Id}) ->
+    Ref = {{Name, Id}, holt_entity_repair:item(Key, Due)},
+    ok = holt_entity_stuck:alarm_failed(Ref, Why, Figures),
+    holt_entity_log:alarm_failed(Name, Id, Key, Why, Figures);
+perform({emit, {alarm_waits, Key, Due, Failures}}, #data{config = #{name := Name}, id = Id}) ->
+    holt_entity_stuck:alarm_waits({{Name, Id}, holt_entity_repair:item(Key, Due)}, Failures);
 perform({emit, {alarm_ended, Key}}, #data{config = #{name := Name}, id = Id}) ->
     holt_entity_stuck:forget_alarm({Name, Id}, Key);
 perform({emit, {failed, Why}}, #data{config = #{name := Name}, id = Id} = Data) ->

@@ -5,13 +5,14 @@
 %% Each node has a table of the failures that it has seen.  An entry outlasts its courier, because a
 %% failing cast to the sender itself stops both.  It is removed when this node sees the work
 %% succeed.  If that happens on another node, it expires some time after its next attempt.
+%% That attempt may wait long for a turn, and the entry is renewed meanwhile.
 -module(holt_entity_stuck).
 
 %% For the metrics
 -export([count/2]).
 %% For entities, couriers and pollers
 -export([new_table/0, note/3, failure/1, forget/1, forget_stream/1, forget_alarm/2]).
--export([clear/1, purge/0]).
+-export([alarm_failed/3, alarm_waits/2, wake_failed/4, woken/3, clear/1, purge/0]).
 %% For holt_entity_stuck_cluster, on any node
 -export([local/3, key/1]).
 
@@ -34,6 +35,8 @@
     why := term(),
     next_attempt := UnixMs :: integer()
 }.
+-type witness() :: entity | poller | (Courier :: pid()).
+-type figures() :: #{failures := pos_integer(), backoff_ms := pos_integer(), count := 1}.
 
 -record(entry, {
     key :: key() | '_' | '$1' | {atom(), '_'},
@@ -42,6 +45,7 @@
     scope :: {module(), module(), Owner :: pid() | none | '_'} | '_',
     attempts :: pos_integer() | '_' | '$2',
     expires_ms :: integer() | '_' | '$3',
+    witness :: witness() | '_',
     failure :: failure() | '_'
 }).
 
@@ -50,9 +54,13 @@ new_table() ->
     ?MODULE = ets:new(?MODULE, [named_table, public, {keypos, #entry.key}]),
     ok.
 
-%% @doc Records a failed attempt, which has had at least so many predecessors on this node.
+%% @doc Records a failed attempt of the calling courier, which is at least the one of this number.
 -spec note(ref(), Attempts :: pos_integer(), failure()) -> ok.
-note({{Type, Id}, _} = Ref, Attempts, #{receiver := {To, _}, why := Why} = Failure) ->
+note(Ref, Attempts, Failure) ->
+    note(self(), Ref, Attempts, Failure).
+
+-spec note(witness(), ref(), Attempts :: pos_integer(), failure()) -> ok.
+note(Witness, {{Type, Id}, _} = Ref, Attempts, #{receiver := {To, _}, why := Why} = Failure) ->
     Earlier = [Count || #entry{ref = Its, attempts = Count} <- lookup(key(Ref)), Its =:= Ref],
     Entry = #entry{
         key = key(Ref),
@@ -60,9 +68,58 @@ note({{Type, Id}, _} = Ref, Attempts, #{receiver := {To, _}, why := Why} = Failu
         scope = {Type, To, holt_entity_sandbox:owner(Id)},
         attempts = max(Attempts, 1 + lists:sum(Earlier)),
         expires_ms = map_get(next_attempt, Failure) + ?KEEP_MS,
+        witness = Witness,
         failure = Failure#{why := bounded(Why)}
     },
     true = if_running(fun() -> ets:insert(?MODULE, Entry) end, true),
+    ok.
+
+%% @doc Records that the handler of an alarm has failed.
+-spec alarm_failed(ref(), Why :: term(), figures()) -> ok.
+alarm_failed(Ref, Why, #{failures := Failures, backoff_ms := Ms}) ->
+    note(entity, Ref, Failures, of_alarm(Ref, Why, Ms)).
+
+%% @doc Keeps an alarm that has failed listed until the poller asks about it again.  Its row does
+%% not say why it has failed on another node.
+-spec alarm_waits(ref(), Failures :: pos_integer()) -> ok.
+alarm_waits(Ref, Failures) ->
+    case lookup(key(Ref)) of
+        [#entry{ref = Ref, witness = entity}] -> ok;
+        _ -> ok = note(entity, Ref, Failures, of_alarm(Ref, unknown, 0))
+    end,
+    renew(key(Ref), holt_alarm_memory:recheck_ms() + ?KEEP_MS).
+
+%% @doc Records that the poller could not wake an entity, unless that has listed its own alarm.
+-spec wake_failed(address(), Due :: integer(), Why :: term(), figures()) -> ok.
+wake_failed(Entity, Due, Why, #{failures := Failures, backoff_ms := Ms}) ->
+    Ref = {Entity, {alarm, Due}},
+    case lookup(key(Ref)) of
+        [#entry{witness = entity}] -> renew(key(Ref), Ms + ?KEEP_MS);
+        _ -> note(poller, Ref, Failures, of_alarm(Ref, Why, Ms))
+    end.
+
+%% @doc Removes what an entity's answer to the poller has shown to be over.
+-spec woken(address(), Due :: integer(), holt_alarm_memory:answer()) -> ok.
+woken(Entity, Due, done) ->
+    forget({Entity, {alarm, Due}});
+woken(Entity, _Due, {later, infinity}) ->
+    forget_alarm(Entity, unnamed);
+%% The entity has not been restored, which may be what fails.
+woken(_Entity, _Due, {queued, _}) ->
+    ok;
+woken(Entity, _Due, _Answer) ->
+    Entries = lookup({alarm, {Entity, unnamed}}),
+    lists:foreach(fun remove/1, [Entry || #entry{witness = poller} = Entry <- Entries]).
+
+-spec of_alarm(ref(), Why :: term(), PauseMs :: non_neg_integer()) -> failure().
+of_alarm({Entity, _}, Why, Ms) ->
+    At = os:system_time(millisecond) + Ms,
+    #{receiver => Entity, waiting => 0, why => Why, next_attempt => At}.
+
+-spec renew(key(), Ms :: pos_integer()) -> ok.
+renew(Key, Ms) ->
+    Expiry = {#entry.expires_ms, os:system_time(millisecond) + Ms},
+    _ = if_running(fun() -> ets:update_element(?MODULE, Key, Expiry) end, false),
     ok.
 
 %% @doc Returns how the first cast of a stream has last failed on this node.
@@ -86,8 +143,14 @@ bounded(Why) ->
 %% @doc Removes the entry of a cast or of one before it, or that of an alarm.
 -spec forget(ref()) -> ok.
 forget(Ref) ->
-    Delete = fun(Entry) -> if_running(fun() -> ets:delete_object(?MODULE, Entry) end, true) end,
-    lists:foreach(Delete, [Entry || Entry <- lookup(key(Ref)), covers(Ref, Entry#entry.ref)]).
+    Covered = [Entry || Entry <- lookup(key(Ref)), covers(Ref, Entry#entry.ref)],
+    lists:foreach(fun remove/1, Covered).
+
+%% A later failure may have replaced the entry.
+-spec remove(#entry{}) -> ok.
+remove(Entry) ->
+    true = if_running(fun() -> ets:delete_object(?MODULE, Entry) end, true),
+    ok.
 
 -spec forget_stream(holt_entity_outbox:stream()) -> ok.
 forget_stream(Stream) ->
@@ -123,16 +186,23 @@ clear(Type) ->
 -spec purge() -> ok.
 purge() ->
     IsExpired = {'<', '$3', os:system_time(millisecond)},
-    Expired = [{#entry{expires_ms = '$3', _ = '_'}, [IsExpired], [true]}],
-    _ = if_running(fun() -> ets:select_delete(?MODULE, Expired) end, 0),
-    ok.
+    Expired = [{#entry{expires_ms = '$3', _ = '_'}, [IsExpired], ['$_']}],
+    lists:foreach(fun expire/1, if_running(fun() -> ets:select(?MODULE, Expired) end, [])).
+
+%% A courier that lives is still waiting for the result of its attempt.
+-spec expire(#entry{}) -> ok.
+expire(#entry{key = Key, witness = Witness} = Entry) ->
+    case is_pid(Witness) andalso is_process_alive(Witness) of
+        true -> renew(Key, ?KEEP_MS);
+        false -> remove(Entry)
+    end.
 
 %% @doc Counts the failing alarms of a type, or the streams whose senders are of that type.
 -spec count(module(), cast | alarm) -> non_neg_integer().
 count(Type, Kind) ->
-    Head = #entry{key = {Kind, '_'}, scope = {Type, '_', '_'}, expires_ms = '$3', _ = '_'},
-    IsCurrent = {'>=', '$3', os:system_time(millisecond)},
-    if_running(fun() -> ets:select_count(?MODULE, [{Head, [IsCurrent], [true]}]) end, 0).
+    ok = purge(),
+    Head = #entry{key = {Kind, '_'}, scope = {Type, '_', '_'}, _ = '_'},
+    if_running(fun() -> ets:select_count(?MODULE, [{Head, [], [true]}]) end, 0).
 
 %% @private
 -spec local(module(), Owner :: pid() | none, Limit :: pos_integer()) -> [holt_entity:stuck()].

@@ -24,7 +24,6 @@ init(Config) ->
     ok = holt_fenced:add(map_get(supervisor, Config)),
     ok = holt_child_instances:set_aside(instances(Config)),
     ok = holt_entity_lru:new(Config),
-    ok = holt_alarm_table:new(Config),
     ok = holt_entity_stuck:clear(map_get(name, Config)),
     ok = holt_entity_gate:new_table(Config),
     Children = children(holt_options:is_hosting(), Config),

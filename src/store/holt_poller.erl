@@ -11,7 +11,7 @@
 
 -behaviour(gen_server).
 
--export([ask/3, is_full/1, read/2, tick/3]).
+-export([ask/3, page_size/0, read/2, tick/3]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -export_type([page/0, time/0]).
@@ -62,10 +62,10 @@ ask(Store, After, When) ->
             #{began => holt_deadline:new(0), now_ms => Now, result => {error, holt_not_running}}
     end.
 
-%% @doc Returns whether another page may follow these rows.
--spec is_full([holt_store:alarm()]) -> boolean().
-is_full(Alarms) ->
-    length(Alarms) >= ?PAGE.
+%% @doc Returns the length of a page that another may follow.
+-spec page_size() -> pos_integer().
+page_size() ->
+    ?PAGE.
 
 %% @doc Runs a read in the background, within the bound of the store's writer.
 -spec read(holt_entity_store:store(), holt_entity_store:read()) -> {ok, list()} | {error, term()}.

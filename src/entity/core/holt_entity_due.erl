@@ -32,10 +32,11 @@ of_row(#{marks := #{blank := true} = Marks} = Row, _Id, Now, _Config) ->
         false -> max(Now, maps:get(kept, Marks, 0)) bor ?BLANK_BITS
     end;
 of_row(#{outbox := Outbox} = Row, Id, Now, Config) ->
-    case {holt_entity_outbox:is_empty(Outbox), holt_entity_schedule:indexed(Row)} of
+    Soon = Now + ?CASTS_MS,
+    case {holt_entity_outbox:is_empty(Outbox), holt_entity_schedule:indexed(Soon, Row)} of
         {true, none} -> of_state(Row, Id, Now, Config);
         {true, Alarm} -> Alarm;
-        {false, Alarm} -> earlier(Alarm, Now + ?CASTS_MS)
+        {false, Alarm} -> earlier(Alarm, Soon)
     end.
 
 -spec of_state(row(), Id :: term(), Now :: integer(), holt_entity_config:config()) ->

@@ -4,14 +4,22 @@
 -module(holt_entity_firing).
 
 -export([adopt/2, choose/2, ahead_of/2, run/2, note_changes/3, failed/3]).
+%% For the poller's requests
+-export([outlook/1, tend/2, note_waiting/1]).
 
 -include("holt_entity_machine.hrl").
 
-%% @doc Gives the machine a state that it has just loaded.
+%% @doc Gives the machine a state that it has just loaded.  If it stops before an alarm whose pause
+%% is over, it leaves the row due at that alarm's time, by which the poller lists it as failing.
 -spec adopt(holt_entity_state:state(), #machine{}) -> #machine{}.
-adopt(State, #machine{config = #{incarnation := Incarnation}, failed_alarm = Failed} = Machine) ->
-    Row = holt_entity_schedule:adopt(Incarnation, Failed, holt_entity_state:row(State)),
-    Machine#machine{state = holt_entity_state:set_row(Row, State)}.
+adopt(State, #machine{config = #{incarnation := Incarnation}, now = Now} = Machine) ->
+    case holt_entity_schedule:adopt(Incarnation, Now#now.unix_ms, holt_entity_state:row(State)) of
+        same ->
+            Machine#machine{state = State};
+        {ended, Row} ->
+            Adopted = holt_entity_state:set_row(Row, State),
+            Machine#machine{state = holt_entity_state:mark_untidy(Adopted)}
+    end.
 
 %% @doc Returns the alarm that a request for one is to run now.
 -spec choose(#request{}, #machine{}) -> holt_entity_schedule:key() | none.
@@ -90,39 +98,81 @@ rearm(Machine) ->
         _Later -> Armed
     end.
 
-%% @doc Takes the failure of an alarm's handler.  That stops the entity, as any other failure does,
-%% unless it has named alarms, which a stop would delay.
+%% @doc Takes the failure of an alarm's handler, and saves its pause.  The entity then stops, as
+%% after any other failure, unless it has named alarms, which a stop would delay.
 -spec failed(holt_entity:failure(), #request{}, #machine{}) -> #machine{}.
-failed(Why, Request, Machine) ->
-    #{alarm := Due} = Row = row(Machine),
-    case holt_entity_schedule:has_named(Row) of
-        true ->
-            pause(Why, Request, Machine);
-        false ->
-            Reported = holt_entity_effects:add({emit, {alarm_failed, Due, Why}}, Machine),
-            holt_entity_stop:fail(Why, holt_entity_effects:refuse(Request, Why, Reported))
-    end.
-
-%% The entity saves the pause, so that its row is due for the next alarm that may run.
--spec pause(holt_entity:failure(), #request{}, #machine{}) -> #machine{}.
-pause(Why, #request{alarm = Key} = Request, #machine{config = Config, state = State} = Machine) ->
+failed(Why, #request{alarm = Key} = Request, #machine{config = Config, state = State} = Machine) ->
     #machine{seed = Seed, counter = Counter, now = #now{unix_ms = Now}} = Machine,
     {Failures, Ms, Row} =
         holt_entity_schedule:pause(Key, Now, {Config, {Seed, Counter}}, row(Machine)),
     Figures = #{count => 1, failures => Failures, backoff_ms => Ms},
     Notice = {alarm_paused, Key, holt_entity_schedule:time(Key, Row), Why, Figures},
     Paused = Machine#machine{state = holt_entity_state:set_row(Row, State)},
-    Next = rearm(holt_entity_effects:add({emit, Notice}, Paused)),
-    case Request of
-        #request{origin = call} ->
-            Refused = holt_entity_effects:refuse(Request, Why, Next),
-            holt_entity_streams:save_again([], [], #request{operation = wake}, Refused);
-        %% After an error the poller would leave the whole row alone for a time.
-        #request{} ->
-            Later = {later, holt_entity_effects:alarm_in(Next)},
-            Waiters = holt_entity_effects:waiter(Request, Later, change, Next),
-            holt_entity_streams:save_again(Waiters, [], Request, Next)
+    Saved = save_pause(Why, Request, holt_entity_effects:add({emit, Notice}, Paused)),
+    case holt_entity_schedule:has_named(Row) of
+        true -> rearm(holt_entity_effects:add({emit, {alarm_survived, Key, Why, Ms}}, Saved));
+        false -> holt_entity_stop:fail(Why, Saved)
     end.
+
+%% The poller gets no error, after which it would begin a pause of its own.
+-spec save_pause(holt_entity:failure(), #request{}, #machine{}) -> #machine{}.
+save_pause(Why, #request{origin = call} = Request, Machine) ->
+    Refused = holt_entity_effects:refuse(Request, Why, Machine),
+    holt_entity_streams:save_again([], [], #request{operation = wake}, Refused);
+save_pause(_Why, Request, #machine{config = Config, id = Id, now = Now} = Machine) ->
+    Due = holt_entity_due:of_row(row(Machine), Id, Now#now.unix_ms, Config),
+    Answer =
+        case has_casts(Machine) of
+            true -> {later, 0};
+            false -> {paused, holt_entity_effects:alarm_in(Machine), Due}
+        end,
+    Waiters = holt_entity_effects:waiter(Request, Answer, change, Machine),
+    holt_entity_streams:save_again(Waiters, [], Request, Machine).
+
+%%--------------------------------------------------------------------
+%% The poller's requests
+
+%% @doc Returns why the row is due although no alarm may run.  A copy that may be outdated must not
+%% keep the poller away for long.
+-spec outlook(#machine{}) -> holt_alarm_memory:answer().
+outlook(#machine{state = State, freshness = Freshness, now = #now{unix_ms = Now}} = Machine) ->
+    #{marks := Marks} = Row = row(Machine),
+    AlarmMs = holt_entity_effects:alarm_in(Machine),
+    IsCurrent = holt_entity_freshness:good_until(Freshness) =/= none,
+    IsParked = is_map_key(blank, Marks) andalso Machine#machine.parking =/= unused,
+    case {IsParked orelse has_casts(Machine), holt_entity_schedule:earliest(Row) =< Now} of
+        {true, _} when IsCurrent -> {waiting, AlarmMs, Machine#machine.self};
+        {_, true} when IsCurrent -> {paused, AlarmMs, holt_entity_state:stored_due(State)};
+        _ -> {later, AlarmMs}
+    end.
+
+%% @doc Leaves a due alarm in the store if only that would keep the entity active.  Otherwise the
+%% request is a wake.
+-spec tend(#request{}, #machine{}) -> #machine{}.
+tend(Request, #machine{state = State} = Machine) ->
+    IsActive = holt_entity_state:is_restored(State) orelse has_casts(Machine),
+    case holt_entity_effects:alarm_in(Machine) of
+        0 when not IsActive ->
+            HasFailed = holt_entity_schedule:paused(row(Machine)) =/= [],
+            holt_entity_effects:reply(Request, {queued, HasFailed}, note_waiting(Machine));
+        _ ->
+            holt_entity_effects:prepend([Request#request{operation = wake}], Machine)
+    end.
+
+%% @doc Keeps the alarms that have failed listed, while their next attempts wait for a turn.
+-spec note_waiting(#machine{}) -> #machine{}.
+note_waiting(Machine) ->
+    Row = row(Machine),
+    Note = fun(Key, Next) ->
+        Due = holt_entity_schedule:time(Key, Row),
+        Notice = {alarm_waits, Key, Due, holt_entity_schedule:failures(Key, Row)},
+        holt_entity_effects:add({emit, Notice}, Next)
+    end,
+    lists:foldl(Note, Machine, holt_entity_schedule:paused(Row)).
+
+-spec has_casts(#machine{}) -> boolean().
+has_casts(#machine{state = State}) ->
+    not holt_entity_outbox:is_empty(holt_entity_state:outbox(State)).
 
 -spec row(#machine{}) -> holt_entity_row:row().
 row(#machine{state = State}) ->

@@ -42,7 +42,7 @@
 -define(CHECK_REPEAT_MS, 100).
 
 -define(IS_UPKEEP(Operation),
-    (Operation =:= wake orelse element(1, Operation) =:= audit orelse
+    (Operation =:= wake orelse Operation =:= tend orelse element(1, Operation) =:= audit orelse
         element(1, Operation) =:= close)
 ).
 
@@ -65,6 +65,7 @@
     | alarm
     | {fire_alarm, holt_entity_schedule:key()}
     | wake
+    | tend
     | delete
     | erase
     | stop.
@@ -120,7 +121,8 @@
     {activated, IsStored :: boolean()}
     | {passivated, Reason :: term()}
     | {failed, holt_entity:failure()}
-    | {alarm_failed, Due :: integer(), holt_entity:failure()}
+    | {alarm_survived, holt_entity_schedule:key(), holt_entity:failure(), PauseMs :: integer()}
+    | {alarm_waits, holt_entity_schedule:key(), Due :: integer(), Failures :: pos_integer()}
     | {alarm_paused, holt_entity_schedule:key(), Due :: integer(), holt_entity:failure(), map()}
     | alarm_due
     | {alarm_ended, holt_entity_schedule:key()}
@@ -156,14 +158,13 @@
 
 %% @doc Returns an entity that has yet to load its row.
 -spec new(Identity, #now{}) -> {machine(), [effect()]} when
-    Identity :: #{config := map(), id := term(), self := term(), seed := term(), failed_alarm := _}.
+    Identity :: #{config := map(), id := term(), self := term(), seed := term()}.
 new(#{config := #{idle_ms := IdleMs} = Config} = Identity, #now{ms = Ms} = Now) ->
     Machine = #machine{
         config = Config,
         id = map_get(id, Identity),
         self = map_get(self, Identity),
         seed = map_get(seed, Identity),
-        failed_alarm = map_get(failed_alarm, Identity),
         now = Now,
         saves = holt_entity_saves:new(),
         after_save = holt_entity_after_save:new(),
@@ -614,7 +615,7 @@ check(#request{operation = wake} = Request, #machine{config = #{sandbox := true}
         _Later -> await_check(Request, Machine)
     end;
 check(#request{operation = Operation} = Request, Machine) when
-    Operation =:= wake; ?IS_DELETE(Operation); element(1, Operation) =:= repair
+    Operation =:= wake; Operation =:= tend; ?IS_DELETE(Operation); element(1, Operation) =:= repair
 ->
     await_check(Request, Machine);
 check(Request, #machine{freshness = Freshness, now = #now{ms = Now}} = Machine) ->
@@ -651,6 +652,8 @@ due_first(#request{operation = Operation} = Request, Machine) when ?IS_DELETE(Op
     delete(Request, Machine);
 due_first(#request{operation = wake} = Request, Machine) ->
     wake(Request, Machine);
+due_first(#request{operation = tend} = Request, Machine) ->
+    holt_entity_firing:tend(Request, Machine);
 due_first(#request{operation = {repair, _, _}} = Request, Machine) ->
     holt_entity_repair:repair(Request, Machine);
 due_first(#request{operation = {fire_alarm, Key}} = Request, #machine{state = State} = Machine) ->
@@ -986,8 +989,9 @@ wake(Request, #machine{state = State, now = #now{real_ms = Now}} = Machine) ->
             Waiters = holt_entity_effects:waiter(Request, done, change, Machine),
             Job = (holt_entity_effects:job(Request, Machine))#job{waiters = Waiters},
             prepend([after_removal(State)], holt_entity_effects:remove(State, Job, Machine));
-        {AlarmMs, _, _} ->
-            Waiters = holt_entity_effects:waiter(Request, {later, AlarmMs}, read, Machine),
+        _ ->
+            Answer = holt_entity_firing:outlook(Machine),
+            Waiters = holt_entity_effects:waiter(Request, Answer, read, Machine),
             holt_entity_streams:tidy(resting, Waiters, Request, review(Machine))
     end.
 
@@ -1004,7 +1008,7 @@ after_removal(State) ->
 -spec review(machine()) -> machine().
 review(#machine{config = Config, id = Id, state = State, now = #now{unix_ms = Now}} = Machine) ->
     #{marks := Marks, outbox := Outbox} = Row = holt_entity_state:row(State),
-    Alarm = holt_entity_schedule:indexed(Row),
+    Alarm = holt_entity_schedule:earliest(Row),
     IsAttended =
         not holt_entity_outbox:is_empty(Outbox) orelse (Alarm =/= none andalso Alarm =< Now),
     IsCurrent =

@@ -40,8 +40,6 @@
     deferred = #{} :: #{integer() => {#request{}, Ms :: integer()}},
     %% The entity stops as soon as it has answered those, and takes no further call by id.
     parting = none :: none | shutdown | {shutdown, process_redistribution},
-    %% The unnamed alarm that has failed on this node, and when it may run again.  The row takes it.
-    failed_alarm :: {Due :: integer(), NotBefore :: integer()} | none,
     used_ms :: integer(),
     %% For holt_entity_shortcut.  It is `unknown' after each step.
     shortcut = unknown :: shortcut() | unknown,

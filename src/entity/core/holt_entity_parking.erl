@@ -16,9 +16,6 @@
 
 -include("holt_entity_machine.hrl").
 
-%% The poller may leave an entity alone for this time while its alarm waits for a place.
--define(PARKED_MS, 10000).
-
 -record(parking, {
     %% Each courier has at most one.
     requests = queue:new() :: queue:queue(#request{}),
@@ -48,11 +45,11 @@ park(#request{operation = alarm, from = none}, #machine{parking = Parking} = Mac
     Noted = Machine#machine{parking = Parking#parking{has_alarm = true}},
     case Parking#parking.has_alarm of
         true -> Machine;
-        false -> enqueue(#request{operation = alarm}, Noted)
+        false -> enqueue(#request{operation = alarm}, holt_entity_firing:note_waiting(Noted))
     end;
 park(#request{operation = alarm} = Request, #machine{config = #{sandbox := false}} = Machine) ->
-    Answered = holt_entity_effects:reply(Request, {later, ?PARKED_MS}, Machine),
-    park(#request{operation = alarm}, Answered);
+    Answered = holt_entity_effects:reply(Request, {parked, Machine#machine.self}, Machine),
+    park(#request{operation = alarm}, holt_entity_firing:note_waiting(Answered));
 park(Request, Machine) ->
     enqueue(Request, Machine).
 

@@ -46,7 +46,7 @@ find(_Action, {alarm, {Due, Name}}, State) ->
 %% named alarm: it may be meant for an unnamed one that has gone.
 find(Action, {alarm, Due}, State) ->
     Row = holt_entity_state:row(State),
-    case {holt_entity_schedule:time(unnamed, Row), holt_entity_schedule:indexed(Row)} of
+    case {holt_entity_schedule:time(unnamed, Row), holt_entity_schedule:first(Row)} of
         {Due, _} ->
             {ok, {alarm, unnamed}};
         {_, Due} when Action =:= retry ->

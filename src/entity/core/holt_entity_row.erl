@@ -30,6 +30,9 @@
 %% and then keeps the first three elements as they are.  `Schedule' is a binary
 %% (holt_entity_schedule).
 %%
+%% Without named alarms, the schedule has at most the pause of the unnamed one.  It is then the mark
+%% `pause => {Alarm, Schedule}'.  Release 0.6.0 ignores that, and may keep it beyond its alarm.
+%%
 %% Release 0.3.0 takes every entry for a receipt.  When it changes a state, it drops the marks as
 %% expired, which is right because they describe the state from before.  It keeps the entries that
 %% begin with an atom, since an atom is greater than any time.
@@ -45,7 +48,12 @@
 %% `blank': the entity has no state, and the row exists only for casts, or for its receipts until
 %% the time `kept'.  The state in it is for release 0.3.0.  `changed': when the state last changed,
 %% if it expires.  `alarm': tells the alarm from an earlier one of the same time.
--type marks() :: #{blank => true, kept | changed => UnixMs :: integer(), alarm => binary()}.
+-type marks() :: #{
+    blank => true,
+    kept | changed => UnixMs :: integer(),
+    alarm => binary(),
+    pause => {Alarm :: integer(), Schedule :: binary()}
+}.
 -type row() :: #{
     version := non_neg_integer(),
     state := term(),
@@ -96,21 +104,23 @@ can_open(Own, Stored) ->
 
 -spec encode(row()) -> binary().
 encode(#{horizon := Horizon} = Row) ->
-    #{version := Version, state := State, alarm := Alarm} = pack(Row),
-    Body = term_to_binary({Version, State, Alarm, entries(Row), Horizon}, [{minor_version, 2}]),
+    #{version := Version, state := State, alarm := Alarm} = Packed = pack(Row),
+    Body = term_to_binary({Version, State, Alarm, entries(Packed), Horizon}, [{minor_version, 2}]),
     iolist_to_binary([<<"holt", ?FORMAT, (erlang:crc32(Body)):32>>, Body]).
 
 -spec pack(row()) -> row().
 pack(#{version := Version, state := State, alarm := Alarm, schedule := Schedule} = Row) ->
-    case holt_entity_schedule:has_named(Row) of
-        true ->
+    case {holt_entity_schedule:has_named(Row), holt_entity_schedule:to_binary(Schedule)} of
+        {true, Encoded} ->
             Row#{
                 version := ?ALARMS_VERSION + Version,
-                state := {?ALARMS, Alarm, holt_entity_schedule:to_binary(Schedule), State},
+                state := {?ALARMS, Alarm, Encoded, State},
                 alarm := holt_entity_schedule:first(Row)
             };
-        false ->
-            Row
+        {false, <<>>} ->
+            Row;
+        {false, Encoded} ->
+            Row#{marks := (map_get(marks, Row))#{pause => {Alarm, Encoded}}}
     end.
 
 -spec unpack(row()) -> row().
@@ -123,6 +133,10 @@ unpack(#{version := Version, state := {?ALARMS, Alarm, Schedule, State}} = Row) 
         alarm := Alarm,
         schedule := holt_entity_schedule:from_binary(Schedule)
     };
+unpack(#{alarm := Alarm, marks := #{pause := {Alarm, Pause}} = Marks} = Row) ->
+    Row#{marks := maps:remove(pause, Marks), schedule := holt_entity_schedule:from_binary(Pause)};
+unpack(#{marks := #{pause := _OfAnotherAlarm} = Marks} = Row) ->
+    Row#{marks := maps:remove(pause, Marks)};
 unpack(Row) ->
     Row.
 

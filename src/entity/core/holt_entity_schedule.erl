@@ -3,17 +3,18 @@
 %% @doc The alarms of a row: its unnamed one, its named ones, and the pauses of those that have
 %% failed.  All times are Unix milliseconds.
 %%
-%% A row with named alarms stores its pauses, because its one indexed time has to be that of the
-%% next alarm which may run.  A row without them leaves that to {@link holt_alarm_table}.
+%% A pause holds only under the start of the type, on some node, at which it began.  Any other may
+%% have newer code.  So the row stays due, and the poller of the next node finds it.
 -module(holt_entity_schedule).
 
 -export([new/0, to_binary/1, from_binary/1, has_named/1, named/2, count_max/0]).
--export([time/2, first/1, indexed/1, next/4, is_due/3, mark/2, paused/1]).
--export([set/3, pause/4, resume/2, adopt/3]).
+-export([time/2, first/1, earliest/1, indexed/2, next/4, is_due/3, mark/2, paused/1, failures/2]).
+-export([set/3, pause/4, pause_ms/3, resume/2, adopt/3]).
 
 -export_type([schedule/0, key/0]).
 
 -define(COUNT_MAX, 1000).
+-define(PAUSE_MS_MAX, 300000).
 %% Every save writes all alarms, so a longer list is compressed once, when it changes.
 -define(PLAIN_MAX, 32).
 
@@ -130,10 +131,16 @@ mark({named, Name}, #{schedule := #schedule{salt = Salt} = Schedule}) ->
 first(#{alarm := At, schedule := #schedule{first = First, pauses = Pauses}}) ->
     min(not_before(unnamed, At, Pauses), First).
 
-%% @doc Returns the time at which the store is to have the row due for its alarms.
--spec indexed(row()) -> holt_store:due().
-indexed(#{alarm := At, schedule := #schedule{named = []}}) -> At;
-indexed(Row) -> first(Row).
+%% @doc Returns the earliest time to which an alarm is set, whether or not that has a pause.
+-spec earliest(row()) -> holt_store:due().
+earliest(#{alarm := At, schedule := #schedule{named = []}}) -> At;
+earliest(#{alarm := At, schedule := #schedule{named = [{First, _, _} | _]}}) -> min(At, First).
+
+%% @doc Returns the time at which the store is to have the row due for its alarms.  A pause puts
+%% that off only until `Soon'.  Each save thus changes it, and the poller learns of a new alarm.
+-spec indexed(Soon :: integer(), row()) -> holt_store:due().
+indexed(Soon, Row) ->
+    min(first(Row), max(earliest(Row), Soon)).
 
 -spec is_due(key(), Now :: integer(), row()) -> boolean().
 is_due(Key, Now, #{schedule := #schedule{pauses = Pauses}} = Row) ->
@@ -166,6 +173,13 @@ key_of_first([]) -> none.
 -spec paused(row()) -> [key()].
 paused(#{schedule := #schedule{pauses = Pauses}}) ->
     maps:keys(Pauses).
+
+-spec failures(key(), row()) -> non_neg_integer().
+failures(Key, #{schedule := #schedule{pauses = Pauses}}) ->
+    case Pauses of
+        #{Key := {_, Failures}} -> Failures;
+        #{} -> 0
+    end.
 
 %%--------------------------------------------------------------------
 %% Changes
@@ -229,9 +243,15 @@ with_named(Alarms, Schedule) ->
     {Failures :: pos_integer(), Ms :: pos_integer(), row()}.
 pause(Key, Now, {#{poll_ms := PollMs, incarnation := Incarnation}, Salt}, Row) ->
     #{schedule := #schedule{pauses = Pauses}} = Row,
-    {_, Earlier} = maps:get(Key, Pauses, {Now, 0}),
-    Ms = holt_alarm_backoff:pause_ms(Earlier, {PollMs, Salt}),
+    Earlier = failures(Key, Row),
+    Ms = pause_ms(Earlier, PollMs, Salt),
     {Earlier + 1, Ms, with_pauses(Pauses#{Key => {Now + Ms, Earlier + 1}}, Incarnation, Row)}.
+
+%% @doc Returns the pause after a failure that so many others have preceded.
+-spec pause_ms(Earlier :: non_neg_integer(), PollMs :: pos_integer(), Salt :: term()) ->
+    pos_integer().
+pause_ms(Earlier, PollMs, Salt) ->
+    holt_backoff:jitter(holt_backoff:pause(Earlier, {PollMs, 4, ?PAUSE_MS_MAX}), Salt).
 
 %% @doc Lets an alarm that has failed run again at once.
 -spec resume(key(), row()) -> row().
@@ -241,24 +261,17 @@ resume(Key, #{schedule := #schedule{pauses = Pauses, incarnation = Incarnation}}
         #{} -> Row
     end.
 
-%% @doc Takes over a row that has just been loaded.  Pauses that another node has begun are over,
-%% since this one may have newer code.  `Failed' is the unnamed alarm's last failure on this node.
--spec adopt(Incarnation :: term(), Failed, row()) -> row() when
-    Failed :: {At :: integer(), NotBefore :: integer()} | none.
-adopt(Incarnation, Failed, #{alarm := At, schedule := Schedule} = Row) ->
-    #schedule{pauses = Stored} = Schedule,
-    Own =
-        case Schedule#schedule.incarnation of
-            Incarnation -> Stored;
-            _Another -> #{}
-        end,
-    case Failed of
-        {At, NotBefore} ->
-            with_pauses(maps:merge(#{unnamed => {NotBefore, 1}}, Own), Incarnation, Row);
-        _ when Own =:= Stored ->
-            Row;
-        _ ->
-            with_pauses(Own, Incarnation, Row)
+%% @doc Takes over a row that has just been loaded, and ends the pauses that no longer hold.  The
+%% failures still count, or the pause of an entity that keeps changing nodes would never grow.
+-spec adopt(Incarnation :: term(), Now :: integer(), row()) -> {ended, row()} | same.
+adopt(Incarnation, Now, #{schedule := #schedule{pauses = Pauses, incarnation = Began}} = Row) ->
+    Adopt = fun
+        (_Key, {NotBefore, _} = Pause) when Began =:= Incarnation, NotBefore > Now -> Pause;
+        (_Key, {_Over, Failures}) -> {0, Failures}
+    end,
+    case maps:map(Adopt, Pauses) of
+        Pauses -> same;
+        Adopted -> {ended, with_pauses(Adopted, Incarnation, Row)}
     end.
 
 -spec with_pauses(Pauses :: map(), Incarnation :: term(), row()) -> row().

@@ -117,7 +117,6 @@ terminate(Reason, #data{config = #{supervisor := Sup} = Config} = Data) ->
     #data{eviction = Eviction} = effect({gate, closed}, Data),
     _ = Reason =:= shutdown andalso holt_nif:children_tune(Sup, weight, 0),
     ok = holt_entity_eviction:finish(Eviction),
-    _ = Reason =:= shutdown andalso holt_entity_alarms:pass_on(Config),
     holt_entity_lease:release(Config).
 
 %% The scheduler announces the members again when a supervisor that is closed has restarted.

@@ -212,8 +212,13 @@ alarm_fires_when_passive(Config) ->
     ?assertEqual([undefined, undefined], [holt_entity:whereis(?E, I) || I <- [cancelled, distant]]),
     #{store := Store} = holt_entity_config:find(?E),
     Due = fun(After) -> holt_entity_store:call(Store, due, [1 bsl 60, After, 1]) end,
-    {ok, [{0, _} = Poisoned]} = Due({-1, <<>>}),
-    wait_until(fun() -> [At || {ok, [{At, _}]} <- [Due(Poisoned)], At > 1 bsl 50] =/= [] end).
+    %% Each failure moves the time of the poisoned row.
+    await_equal([{ok, poisoned}, {ok, distant}], fun() ->
+        {ok, [First]} = Due({-1, <<>>}),
+        {ok, [Second]} = Due(First),
+        [holt_entity_key:decode(Key) || {_, Key} <- [First, Second]]
+    end),
+    ?assertMatch({ok, [_]}, Due({1 bsl 50, <<>>})).
 
 events_are_emitted(Config) ->
     Me = self(),

@@ -1,5 +1,5 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Named alarms.
+%% @doc Named alarms, and alarms that fail or wait for a turn.
 -module(holt_entity_alarms_SUITE).
 
 -include_lib("stdlib/include/assert.hrl").
@@ -12,9 +12,12 @@
 
 -define(E, holt_ct_entity).
 -define(HOUR, 3600000).
+-define(WAKE, {holt_entity_alarms, wake, 3}).
+-define(PAGE, {holt_poller, ask, 3}).
+-define(SWEEP, {holt_alarm_table, swept, 2}).
 
 suite() ->
-    [{timetrap, {minutes, 2}}].
+    [{timetrap, {minutes, 4}}].
 
 all() ->
     [
@@ -23,13 +26,17 @@ all() ->
         handler_cannot_hold_a_request_up_for_ever,
         failing_alarm_delays_no_other,
         restart_ends_the_pauses,
+        alarms_of_one_time_run_at_successive_polls,
+        failing_alarm_is_listed_while_it_waits,
+        waiting_work_is_left_alone,
+        pause_of_another_alarm_is_ignored,
         failing_alarm_is_retried_and_discarded,
         each_setting_has_its_own_request_id,
         named_alarm_prevents_expiry,
         no_turn_begins_while_the_store_fails,
         limits_are_explained,
         stored_row_keeps_its_format
-    ].
+    ] ++ holt_ct:extended([long_queue_is_cheap_and_holds_no_other_row]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(db(Config)).
@@ -89,8 +96,94 @@ failing_alarm_delays_no_other(Config) ->
     ok = holt_entity:stop(?E, a),
     wait_until(fun() -> fired(a) =:= [good] end),
     {ok, [[Due]]} = sql(Config, <<"SELECT due_ms FROM holt_store WHERE lease_until IS NULL">>),
-    ?assert(Due > now_ms() + 60000),
+    ?assert(Due < now_ms() + 60000),
+    %% The poller has learnt of the pauses by now, and the next alarm is beyond the row's time.
+    ok = holt_entity:stop(?E, a),
+    wait_until(fun() -> is_pid(holt_entity:whereis(?E, a)) end),
+    ok = act(a, [{alarm, later, 2200}]),
+    ok = holt_entity:stop(?E, a),
+    wait_until(fun() -> fired(a) =:= [good, later] end),
     ?assertEqual([bad], maps:keys(alarms(a))).
+
+%% Each handler passivates the entity, and leaves its row due at the same time.
+alarms_of_one_time_run_at_successive_polls(_Config) ->
+    start(#{poll_ms => 10}),
+    Names = lists:seq(1, 30),
+    [on_alarm(a, Name, fun(State) -> {stop, normal, State} end) || Name <- Names],
+    At = now_ms(),
+    ok = act(a, [{alarm, Name, {at, At}} || Name <- Names]),
+    await_equal(Names, fun() -> fired(a) end),
+    ?assertEqual([], holt_entity:stuck(?E)).
+
+%% After the restart only the row knows of the failure.
+failing_alarm_is_listed_while_it_waits(_Config) ->
+    start(#{poll_ms => ?HOUR}),
+    ok = call(a, {set, poison, true}),
+    ok = act(a, [{alarm, 0}]),
+    #{ref := Ref} = stuck(alarm),
+    ok = gen_server:stop('holt.holt_ct_entity.entities'),
+    start(#{poll_ms => ?HOUR, concurrency => 1}),
+    Holder = take_place(holder),
+    ok = holt_entity_alarms:wake(holt_entity_config:find(?E), {0, holt_entity_key:encode(a)}, wake),
+    ?assertMatch(#{ref := Ref, attempts := 1, last_error := unknown}, stuck(alarm)),
+    Holder ! go,
+    await_equal(2, fun() -> map_get(attempts, stuck(alarm)) end).
+
+%% The rows are those of two alarms, and of a sender whose cast waits.
+waiting_work_is_left_alone(_Config) ->
+    start(#{poll_ms => 10, concurrency => 1}),
+    1 = call(receiver, {add, n}),
+    Holder = take_place(holder),
+    Wakes = count(fun() ->
+        [ok = act(Id, [{alarm, x, 0}]) || Id <- [a, b]],
+        ok = call(sender, fun(_From, _State) ->
+            {reply, holt_entity:cast(?E, receiver, {add, n}), #{sent => true}}
+        end),
+        wait_until(fun() -> calls(?WAKE) >= 3 end),
+        await_sweeps(30),
+        calls(?WAKE)
+    end),
+    ?assertEqual({3, [], 0}, {Wakes, holt_entity:stuck(?E), metric(entity_alarms_overdue)}),
+    exit(holt_entity:whereis(?E, a), kill),
+    Holder ! go,
+    await_equal([[x], [x]], fun() -> [fired(a), fired(b)] end).
+
+%% Half of the alarms find no room.
+long_queue_is_cheap_and_holds_no_other_row(Config) ->
+    start(#{poll_ms => 200, concurrency => 50, expire_ms => 1000}),
+    Holders = [take_place({holder, N}) || N <- lists:seq(1, 50)],
+    Me = self(),
+    Ids = lists:seq(1, 20000),
+    Report = fun(State) -> Me ! {ran, holt_entity:id()}, {noreply, State} end,
+    insert_due(Config, Ids, #{on_alarm => Report}),
+    1 = call(expiring, {add, n}),
+    holt_ct:wait_until(fun() -> holt_ct_writer:rows(Config) =:= 20000 end, 60000),
+    IsCheap = fun() ->
+        count(fun() ->
+            await_sweeps(10),
+            {calls(?WAKE), calls(?PAGE) < 40} =:= {0, true}
+        end)
+    end,
+    holt_ct:wait_until(IsCheap, 90000),
+    ?assertEqual({[], 0}, {holt_entity:stuck(?E), metric(entity_alarms_overdue)}),
+    ?assert(metric(entity_handler_queue) < 11000),
+    [Holder ! go || Holder <- Holders],
+    Ran = [received(ran) || _ <- Ids],
+    ?assertEqual(Ids, lists:sort(Ran)),
+    %% The entities that are woken together ask for their turns in any order.
+    ?assertEqual([], [Id || {Turn, Id} <- lists:enumerate(Ran), abs(Turn - Id) > 500]).
+
+%% Release 0.6.0 keeps the mark when it discards the alarm.
+pause_of_another_alarm_is_ignored(_Config) ->
+    Marks = #{pause => {5, term_to_binary({[], <<>>, 0, #{unnamed => {9, 1}}, 77})}},
+    Open = fun(Alarm) ->
+        Body = term_to_binary({1, state, Alarm, #{{0, marks} => Marks}, 0}),
+        {ok, Row} = holt_entity_row:decode(<<"holt", 1, (erlang:crc32(Body)):32, Body/binary>>),
+        <<"holt", 1, _:32, Again/binary>> = holt_entity_row:encode(Row),
+        {holt_entity_schedule:first(Row), binary_to_term(Again)}
+    end,
+    ?assertEqual({9, {1, state, 5, #{{0, marks} => Marks}, 0}}, Open(5)),
+    ?assertEqual({none, {1, state, none, #{}, 0}}, Open(none)).
 
 %% A deploy may have repaired the handler.
 restart_ends_the_pauses(_Config) ->
@@ -218,6 +311,48 @@ stuck(Message) ->
     Find = fun() -> [One || #{message := Its} = One <- holt_entity:stuck(?E), Its =:= Message] end,
     wait_until(fun() -> Find() =/= [] end),
     hd(Find()).
+
+metric(Name) -> holt_entity_metrics:get(holt_entity_config:find(?E), Name).
+
+%% Returns an entity without a row, which keeps its place until it gets `go'.
+take_place(Id) ->
+    Me = self(),
+    ok = holt_entity:cast(?E, Id, fun(State) ->
+        Me ! {holding, self()},
+        receive
+            go -> {noreply, State}
+        end
+    end),
+    received(holding).
+
+%% Runs a function that can use calls/1.
+count(Fun) ->
+    Trace = fun(IsOn) ->
+        [1 = erlang:trace_pattern(MFA, IsOn, [call_count]) || MFA <- [?WAKE, ?PAGE, ?SWEEP]]
+    end,
+    Trace(true),
+    try
+        Fun()
+    after
+        Trace(false)
+    end.
+
+calls(MFA) -> element(2, erlang:trace_info(MFA, call_count)).
+
+await_sweeps(Count) ->
+    Goal = calls(?SWEEP) + Count,
+    holt_ct:wait_until(fun() -> calls(?SWEEP) >= Goal end, 90000).
+
+%% Each id is also the time of its alarm.
+insert_due(Config, Ids, State) ->
+    Value = fun(Id) ->
+        Row = (holt_entity_row:blank(1))#{state := State, alarm := Id, marks := #{}},
+        Columns = [holt_entity_key:encode(Id), holt_entity_row:encode(Row)],
+        Hex = lists:map(fun binary:encode_hex/1, Columns),
+        io_lib:format("('~s', ~b, '\\x~s', '\\x~s')", [?E, Id | Hex])
+    end,
+    Insert = "INSERT INTO holt_store (kind, due_ms, key, data) VALUES ",
+    {ok, _} = sql(Config, iolist_to_binary([Insert | lists:join($,, lists:map(Value, Ids))])).
 
 %% Retries an alarm until its pause is minutes long.
 exhaust(Id, Message) ->

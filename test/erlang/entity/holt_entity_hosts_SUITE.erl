@@ -20,7 +20,8 @@ suite() ->
 
 all() ->
     [
-        failing_named_alarms_run_again_when_their_node_stops,
+        failing_alarms_run_again_when_their_node_stops,
+        failing_alarms_run_again_when_their_node_is_killed,
         activation_waits_for_the_writes_of_a_lost_node,
         node_that_cannot_catch_up_leaves_its_entities_to_the_others
     ] ++
@@ -355,18 +356,29 @@ skew_evens_out_unless_the_user_objects(_Config) ->
     ?assertEqual([A], lists:usort([node(Pid) || Pid <- Kept])),
     ?assertEqual([0, 0, 0], [OnNew(Type) || {Type, _} <- tl(Types)]).
 
-%% The first pause lasts five minutes, and no poll or request reaches the entities after it.  The
-%% handler works on the second node for even ids, as if a deploy had repaired it.
-failing_named_alarms_run_again_when_their_node_stops(Config) ->
-    Options = #{store => holt_ct_postgres:store(#{}), poll_ms => timer:hours(1)},
-    Children = [holt_ct_postgres:pool(proplists:get_value(db, Config)), type(Options)],
-    #{nodes := [A], cluster := Cluster} = cluster(1, Children),
+failing_alarms_run_again_when_their_node_stops(Config) ->
+    failing_alarms_run_again(shutdown, Config).
+
+failing_alarms_run_again_when_their_node_is_killed(Config) ->
+    failing_alarms_run_again(kill, Config).
+
+%% On the first node a pause lasts five minutes, and the entities with named alarms stay active.
+%% The handler works on the second node for even ids, as if a deploy had repaired it.
+failing_alarms_run_again(End, Config) ->
+    Children = fun(PollMs) ->
+        Options = #{store => holt_ct_postgres:store(#{}), poll_ms => PollMs},
+        [holt_ct_postgres:pool(proplists:get_value(db, Config)), type(Options)]
+    end,
+    #{nodes := [A], cluster := Cluster} = cluster(1, Children(timer:hours(1))),
     Handler = fun(State) ->
         {true, 0} = {node() =/= A, holt_entity:id() rem 2},
-        {noreply, State}
+        {noreply, State#{fired => true}}
     end,
     Set = fun(_From, State) ->
-        {reply, ok, State#{{on_alarm, mail} => Handler}, {alarm, mail, 0}}
+        case holt_entity:id() > 40 of
+            true -> {reply, ok, State#{{on_alarm, mail} => Handler}, {alarm, mail, 0}};
+            false -> {reply, ok, State#{on_alarm => Handler}, {alarm, 0}}
+        end
     end,
     Stuck = fun(Node) ->
         lists:sort([Id || #{receiver := {_, Id}} <- call(Node, holt_entity, stuck, [?E])])
@@ -374,11 +386,14 @@ failing_named_alarms_run_again_when_their_node_stops(Config) ->
     Ids = lists:seq(1, 80),
     [ok = call(A, holt_entity, call, [?E, Id, Set, ?WAIT_MS]) || Id <- Ids],
     wait_until(fun() -> Stuck(A) =:= Ids orelse Stuck(A) end, ?WAIT_MS),
-    ok = call(A, lists, foreach, [fun(Id) -> ok = holt_entity:stop(?E, Id) end, Ids]),
 
-    B = holt_test:add_node(Cluster),
+    B = holt_test:add_node(Cluster, #{children => Children(50)}),
     _ = ready([A, B]),
-    ok = holt_test:shutdown(A),
+    Overdue = fun() ->
+        holt_entity_metrics:get(holt_entity_config:find(?E), entity_alarms_overdue)
+    end,
+    wait_until(fun() -> call(B, Overdue) > 0 end, ?WAIT_MS),
+    ok = holt_test:End(A),
     {Repaired, Failing} = lists:partition(fun(Id) -> Id rem 2 =:= 0 end, Ids),
     wait_until(fun() -> Stuck(B) =:= Failing orelse Stuck(B) end, ?WAIT_MS),
     HasFired = fun(Id) -> is_map_key(fired, element(2, holt_entity:peek(?E, Id))) end,

@@ -509,7 +509,8 @@ deleted_entity_stays_deleted(Config) ->
     start(#{poll_ms => 3600000}),
     call(alarmed, get),
     ok = holt_entity:delete(?E, alarmed),
-    ok = holt_entity_alarms:wake(holt_entity_config:find(?E), alarmed, 0),
+    Row = {0, holt_entity_key:encode(alarmed)},
+    ok = holt_entity_alarms:wake(holt_entity_config:find(?E), Row, wake),
     await_equal(undefined, fun() -> holt_entity:whereis(?E, alarmed) end),
     ?assertEqual(0, holt_ct_writer:rows(Config)).
 
@@ -546,15 +547,13 @@ new_alarm_passes_a_backlog(Config) ->
     ok = holt_ct_postgres:take_over(?E, healthy, #{}, Due),
     wait_until(fun() -> os:system_time(millisecond) > Due end),
     release(First),
-    #{backoff := Claims} = holt_entity_config:find(?E),
     wait_until(fun() ->
         Statement = held(),
         await_equal(1, fun() -> waiting(read, poll) end),
-        IsWoken = ets:member(Claims, {claimed, healthy, Due}),
+        IsWoken = is_pid(holt_entity:whereis(?E, healthy)),
         IsWoken orelse release(Statement),
         IsWoken
     end),
-    wait_until(fun() -> is_pid(holt_entity:whereis(?E, healthy)) end),
     ?assert(length(holt_names:registered(?E)) < 500),
     release_all(),
     await_equal(#{alarm => 1}, fun() -> stored(Config, healthy) end).

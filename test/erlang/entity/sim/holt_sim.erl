@@ -23,9 +23,8 @@
 %% The map may lose changes if a node freezes or two copies run.
 -define(SQL_FAULTS, [freeze, store, slow, outage, second_copy, constraint]).
 -define(FOCUSES, [
-    waiting, deploys,
     batches, batches, streams, streams, outage, backlog, senders, parting, herd, hot,
-    alarms, erasure, constraint
+    alarms, erasure, constraint, failing, queued, waiting, deploys
 ]).
 
 %% Returns `ok', or a seed that fails and why.
@@ -136,6 +135,9 @@ draw_settings() ->
         other_job_ms => [0],
         slow_ms => one_of([30, 200, 700, 1500]),
         callback_ms => [0, 0, 0, 0, 0, 1, 5, 30, 300],
+        %% How far ahead an alarm is set, and what its handler takes besides.
+        alarm_in_ms => [0, 10, 3000],
+        alarm_ms => [0],
         %% How far messages lead to further ones, and the percentages of some things that they do.
         depth => one_of([1, 2, 3]),
         changes => one_of([30, 80, 80]),
@@ -145,6 +147,10 @@ draw_settings() ->
         deletes => chance(50),
         %% Some stored casts and alarms always crash, and an operator repairs what fails.
         operator => one_of([none, none, none, none, none, none, prompt, patient]),
+        %% The operator lets an alarm fail so many times.
+        ignored_failures => 0,
+        %% How many entities of a node may wait for a place before alarms stay in the store.
+        room => one_of([1, 2, 10000]),
         poison => 15
     }).
 
@@ -248,6 +254,37 @@ focus(alarms, #{config := Config} = Settings) ->
         alarms := 60,
         names := [a, b, c],
         operator := one_of([none, prompt])
+    };
+%% Alarms that fail until their pauses are the longest, while others are set and nodes go.
+focus(failing, Settings) ->
+    (focus(alarms, Settings))#{
+        load := [call],
+        acts := between(4, 10),
+        entities := 2,
+        names := one_of([[], [a, b]]),
+        load_ms := 100000,
+        faults_ms := 100100,
+        faults := [members | [Fault || Fault <- [kill, stop], chance(50)]],
+        operator := prompt,
+        ignored_failures := 5,
+        poison := 40
+    };
+%% More alarms than may wait for a place, behind slow handlers.
+focus(queued, Settings) ->
+    #{config := Config} = Failing = focus(failing, Settings),
+    Failing#{
+        config := Config#{concurrency := 1, idle_ms := 2000, sandbox := false},
+        acts := between(15, 25),
+        entities := 12,
+        names := one_of([[], [], [a]]),
+        alarms := 100,
+        deletes := false,
+        alarm_in_ms := [10000, 30000, 30000, 60000],
+        alarm_ms := one_of([[5000, 20000], [300, 20000, 120000]]),
+        faults_ms := 3600000,
+        room := 1,
+        ignored_failures := 1,
+        poison := 15
     };
 %% Erasures that meet stored casts which are late or fail.
 focus(erasure, Settings) ->
@@ -398,7 +435,7 @@ start_node() ->
         _ -> holt_sim_monitor:start(Node)
     end,
     holt_sim_store:start_writer(Node),
-    holt_sim_alarms:start_poller(Node).
+    holt_sim_poller:start(Node).
 
 %% Returns whether this fault meets the current statement, message or callback.
 is_troubled(Fault) ->
@@ -416,6 +453,7 @@ is_graceful() ->
         setting(operator) =:= none.
 
 inject() ->
+    holt_sim_poller:stir(),
     Fault = one_of([passivation | setting(faults)]),
     has_fault(Fault) andalso inject(Fault, one_of(nodes())).
 

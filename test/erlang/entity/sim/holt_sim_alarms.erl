@@ -1,114 +1,76 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc The simulator's pollers, in the place of holt_entity_alarms and holt_alarm_table, and the
-%% rule that an alarm fires soon.  holt_alarm_backoff decides the pauses.
+%% @doc The rule that an alarm fires soon, and the one about which crash stops an entity.
+%%
+%% An alarm is not late while its entity waits for a place, for room or for a long callback.  Other
+%% rules see to it that these waits end.
 -module(holt_sim_alarms).
 
--export([start_poller/1, failed_alarm/2, alarm_failed/3, excuse/1]).
+-export([check/1, stepped/3, exits/1, is_held/1, excuse/1, excuse/2]).
 
--import(holt_sim, [at/3, between/2, fetch/2]).
+-import(holt_sim, [fetch/2]).
+-import(holt_sim_entity, [entity_of/1]).
 
 -include("holt_sim.hrl").
 
--define(POLL_MS, 2000).
--define(WAKE_MS, 5000).
 %% A wake that was under way at the recovery, the pause after it, the next poll, and slow handlers.
 -define(SOON_MS, 12000).
-
-unix_ms(Node) ->
-    (holt_sim:clocks(Node))#now.unix_ms.
-
-start_poller(Node) ->
-    at(between(1, ?POLL_MS), Node, fun() -> poll(Node) end).
-
-poll(Node) ->
-    Now = unix_ms(Node),
-    Takers = holt_sim:takers(),
-    [
-        wake(Node, Entity, Due)
-     || {Key, _Data, Due} <- holt_sim_store:poll(Node),
-        Due =/= none andalso Due =< Now,
-        {ok, Entity} <- [holt_entity_key:decode(Key)],
-        lists:nth(1 + Entity rem length(Takers), Takers) =:= Node,
-        fetch({postponed, Node, Entity, Due}, 0) =< Now,
-        holt_alarm_backoff:not_before(backoff(Node, Entity, Due)) =< Now
-    ],
-    [is_timely(Entity, Now) || Entity <- lists:seq(1, holt_sim:setting(entities))],
-    at(?POLL_MS, Node, fun() -> poll(Node) end).
-
-wake(Node, Entity, Due) ->
-    put({postponed, Node, Entity, Due}, unix_ms(Node) + ?WAKE_MS),
-    holt_sim_client:call(Node, Entity, #request{operation = wake}, fun
-        ({ok, {later, AlarmMs}}) ->
-            Now = unix_ms(Node),
-            Ms = lists:min([AlarmMs, max(0, Now - Due) div 2, 60000]),
-            put({postponed, Node, Entity, Due}, Now + Ms);
-        ({ok, _}) ->
-            ok;
-        ({exit, Why}) ->
-            is_of_store(Why) orelse put({has_failed_wake, Entity, Due}, true),
-            IsOutage = holt_entity_retry:is_outage(Why) =/= false,
-            failed(hd([outage || IsOutage] ++ [entity]), Node, Entity, Due)
-    end).
-
-%%--------------------------------------------------------------------
-%% Failures
-
-backoff(Node, Entity, Due) ->
-    fetch({backoff, Node, Entity, Due}, holt_alarm_backoff:new(Due)).
-
-failed(Cause, Node, Entity, Due) ->
-    erase({postponed, Node, Entity, Due}),
-    Before = backoff(Node, Entity, Due),
-    case holt_alarm_backoff:failed(Cause, unix_ms(Node), {?POLL_MS, holt_sim:id()}, Before) of
-        {pause, Ms, Backoff} ->
-            Cause =:= entity andalso
-                holt_sim_pauses:alarm_paused({Node, Entity, Due}, Ms, ?POLL_MS),
-            put({backoff, Node, Entity, Due}, Backoff);
-        duplicate ->
-            ok
-    end.
-
-failed_alarm(Node, Entity) ->
-    fetch({failed_alarm, Node, Entity}, none).
-
-%% The first pause is `poll_ms' less its jitter.
-alarm_failed(Node, Entity, Due) ->
-    put({has_failed_wake, Entity, Due}, true),
-    IsPaused = holt_alarm_backoff:not_before(backoff(Node, Entity, Due)) > unix_ms(Node),
-    failed(entity, Node, Entity, Due),
-    NotBefore = holt_alarm_backoff:not_before(backoff(Node, Entity, Due)),
-    ?ENSURE(IsPaused orelse NotBefore >= unix_ms(Node) + ?POLL_MS * 3 div 4, {no_pause, Entity}),
-    holt_sim_schedule:failed(Node, Entity, {unnamed, Due}, NotBefore),
-    put({failed_alarm, Node, Entity}, {Due, NotBefore}).
-
-%%--------------------------------------------------------------------
-%% The rule
-
-is_of_store({outcome_unknown, Why}) -> is_of_store(Why);
-is_of_store({store_error, Reason}) -> Reason =/= holt_sim_constraint:reason();
-is_of_store(Why) -> Why =:= timeout orelse Why =:= fenced.
+-define(LONG_CALLBACK_MS, 1000).
 
 %% The entity waits for room in its backlog, and its alarm with it.
 excuse(Entity) ->
-    put({excused_ms, Entity}, holt_sim:now() + 5000).
+    excuse(Entity, 5000).
+
+excuse(Entity, Ms) ->
+    holt_sim:update({excused_ms, Entity}, 0, fun(Until) -> max(Until, holt_sim:now() + Ms) end).
+
+%% Comes before the other rules see the step, which may end a wait.
+stepped(Copy, Event, Effects) ->
+    is_held(Copy) andalso excuse(entity_of(Copy), 0),
+    (Event =:= granted orelse is_in_long_callback(Copy)) andalso holt_sim_poller:stir(),
+    erase({callback_ms, Copy}),
+    [effect(Effect, Effects, Copy) || Effect <- Effects].
+
+exits(Copy) ->
+    is_held(Copy) andalso excuse(entity_of(Copy), 0),
+    holt_sim_poller:stir().
+
+is_held(Copy) ->
+    holt_sim_places:is_waiting(Copy) orelse is_in_long_callback(Copy).
+
+is_in_long_callback(Copy) ->
+    holt_sim:now() - fetch({callback_ms, Copy}, holt_sim:now()) >= ?LONG_CALLBACK_MS.
+
+effect({run, _}, _Effects, Copy) ->
+    put({callback_ms, Copy}, holt_sim:now());
+effect({emit, {alarm_paused, _, _, Why, _}}, Effects, Copy) ->
+    #state{alarms = Alarms} = holt_sim_states:of_copy(Copy),
+    Stops = lists:member({emit, {failed, Why}}, Effects),
+    ?ENSURE(Stops =:= (maps:keys(Alarms) =:= [unnamed]), {wrong_stop_after_alarm, Copy});
+effect(_Other, _Effects, _Copy) ->
+    ok.
 
 %% One node's outage is that of all while the only other one stops.
-is_timely(Entity, Now) ->
+check(Now) ->
     Peers = holt_sim:nodes() -- [get(leaving)],
-    lists:all(fun(Node) -> holt_sim_sql:outage(Node) =/= none end, Peers) andalso excuse(Entity),
-    get({has_failed_wake, Entity, get({due, Entity})}) =:= true andalso excuse(Entity),
+    IsDown = lists:all(fun(Node) -> holt_sim_sql:outage(Node) =/= none end, Peers),
+    Entities = lists:seq(1, holt_sim:setting(entities)),
+    [excuse(Entity) || IsDown, Entity <- Entities],
     [
-        is_timely(Entity, At, {Id, NotBefore})
-     || {Key, {At, Id}} <- maps:to_list((holt_sim_states:stored(Entity))#state.alarms),
-        NotBefore <- [holt_sim_schedule:not_before(any, Entity, {Key, At})],
+        is_timely(Entity, {Id, NotBefore})
+     || not lists:member(clock, holt_sim:setting(faults)),
+        Entity <- Entities,
+        {Key, {At, Id}} <- maps:to_list((holt_sim_states:stored(Entity))#state.alarms),
+        NotBefore <- [not_before(Entity, {Key, At})],
         NotBefore =< Now
     ].
 
-is_timely(Entity, At, Attempt) ->
+%% A pause ends with its node.
+not_before(Entity, Alarm) ->
+    lists:max([holt_sim_schedule:not_before(Node, Entity, Alarm) || Node <- holt_sim:nodes()]).
+
+is_timely(Entity, Attempt) ->
+    IsHeld = lists:any(fun is_held/1, fetch({copies, Entity}, [])),
+    (IsHeld orelse holt_sim_wakes:is_queued(Entity)) andalso excuse(Entity, 0),
     holt_sim:update({due_ms, Attempt}, holt_sim:now(), fun(First) -> First end),
     Since = [get({due_ms, Attempt}), get(trouble_ms), fetch({excused_ms, Entity}, 0)],
-    CalmMs = holt_sim:now() - lists:max(Since),
-    IsExcused =
-        get({has_failed_wake, Entity, At}) =:= true orelse
-            lists:member(clock, holt_sim:setting(faults)),
-    ?ENSURE(CalmMs < ?SOON_MS orelse IsExcused, {alarm_late, Attempt}).
+    ?ENSURE(holt_sim:now() - lists:max(Since) < ?SOON_MS, {alarm_late, Entity, Attempt}).

@@ -6,7 +6,7 @@
 %% holt_sim_replies about replies, holt_sim_casts about casts, holt_sim_overload about refusals,
 %% holt_sim_alarms about late alarms, holt_sim_schedule about their order, holt_sim_places about
 %% `concurrency', holt_sim_erasure about discarded casts, holt_sim_pauses about the pauses after
-%% failures, and holt_sim_jobs about the writer's repeats.
+%% failures, holt_sim_wakes about the poller, and holt_sim_jobs about the writer's repeats.
 -module(holt_sim_check).
 
 -export([begins/2, runs/3, ran/2, stepped/3, rests/1, unfinished/0, is_full/0]).
@@ -22,6 +22,7 @@
     holt_sim_casts,
     holt_sim_waiting,
     holt_sim_schedule,
+    holt_sim_pauses,
     holt_sim_places
 ]).
 
@@ -47,6 +48,7 @@ ran(Copy, Result) ->
 stepped(Copy, {ran, _Request, Result}, Effects) ->
     stepped(Copy, {returned, Result}, Effects);
 stepped(Copy, Event, Effects) ->
+    holt_sim_alarms:stepped(Copy, Event, Effects),
     case {Event, Effects} of
         {{returned, _}, [{run, #run{callback = fill}}]} -> ok;
         {{returned, _}, _} -> concluded(erase({running, Copy}), Copy, Effects);
@@ -87,7 +89,6 @@ is_failure({failed, {store_error, _}}) -> false;
 is_failure({alarm_failed, _, {store_error, _}}) -> false;
 is_failure({alarm_paused, _, _, {store_error, _}, _}) -> false;
 is_failure({failed, _}) -> true;
-is_failure({alarm_failed, _, _}) -> true;
 is_failure({alarm_paused, _, _, _, _}) -> true;
 is_failure(_Notice) -> false.
 
@@ -95,6 +96,7 @@ is_failure(_Notice) -> false.
 rests(Copy) ->
     holt_sim_turns:rests(Copy),
     holt_sim_schedule:rests(Copy),
+    holt_sim_pauses:rests(Copy),
     holt_sim_places:rests(Copy),
     holt_sim_stops:rests(Copy),
     holt_sim_replies:rests(Copy).

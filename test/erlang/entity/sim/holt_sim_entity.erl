@@ -78,14 +78,13 @@ start(Entity) ->
         config => (holt_sim:setting(config))#{incarnation => Node},
         id => Entity,
         self => Id,
-        seed => Id,
-        failed_alarm => holt_sim_alarms:failed_alarm(Node, Entity)
+        seed => Id
     },
     {Machine, Effects} = holt_entity_machine:new(Identity, holt_sim:clocks(Node)),
     put({copy, Id}, #copy{id = Id, node = Node, entity = Entity, machine = Machine}),
     put({node_of, Id}, Node),
     put({entity_of, Id}, Entity),
-    holt_sim_turns:started(Id, map_get(failed_alarm, Identity)),
+    holt_sim_turns:started(Id),
     update({copies, Entity}, [], fun(Copies) -> [Id | Copies] end),
     holt_sim_check:stepped(Id, started, Effects),
     execute(Effects, Id),
@@ -105,6 +104,7 @@ kill(Copies) ->
     [remove(Id, killed) || Id <- Copies, is_alive(Id)].
 
 remove(Id, Reason) ->
+    holt_sim_alarms:exits(Id),
     #copy{entity = Entity, node = Node} = erase({copy, Id}),
     update({copies, Entity}, [], fun(Copies) -> Copies -- [Id] end),
     holt_sim_store:to_writer(Node, {exited, Id}),
@@ -275,8 +275,9 @@ execute(Effects, Id) ->
 effect({run, Run}, #copy{id = Id, node = Node} = Copy) ->
     put({copy, Id}, Copy#copy{is_busy = callback}),
     Result = holt_sim_handler:run(Run, Id),
+    AlarmMs = [one_of(holt_sim:setting(alarm_ms)) || Run#run.callback =:= handle_alarm],
     CastMs = [one_of(holt_sim:setting(cast_ms)) || Run#run.callback =:= handle_cast],
-    Ms = lists:sum([one_of(holt_sim:setting(callback_ms)) | CastMs]),
+    Ms = lists:sum([one_of(holt_sim:setting(callback_ms)) | AlarmMs ++ CastMs]),
     holt_sim:note_work(Ms),
     at(Ms, Node, fun() -> return(Id, {returned, Result}) end);
 effect({flush, #job{number = Number} = Job}, #copy{id = Id, node = Node, entity = Entity} = Copy) ->
@@ -313,11 +314,9 @@ effect({timer, Ms}, #copy{id = Id, node = Node} = Copy) ->
     at(Ms, Node, fun() -> IsArmed() andalso post(Id, timer) end);
 effect(yield, #copy{id = Id}) ->
     post(Id, turn);
-effect({emit, {alarm_failed, Due, _Why}}, #copy{node = Node, entity = Entity}) ->
-    holt_sim_alarms:alarm_failed(Node, Entity, Due),
-    holt_sim_client:repair(Entity, {alarm, Due});
-effect({emit, {alarm_paused, Key, Due, _Why, _Figures}}, #copy{entity = Entity}) ->
-    holt_sim_client:repair(Entity, holt_entity_repair:item(Key, Due));
+effect({emit, {alarm_paused, Key, Due, _Why, #{failures := Count}}}, #copy{entity = Entity}) ->
+    Count > holt_sim:setting(ignored_failures) andalso
+        holt_sim_client:repair(Entity, holt_entity_repair:item(Key, Due));
 effect({ask_for_place, Kind}, #copy{id = Id}) ->
     holt_sim_places:ask(Id, Kind);
 effect(leave_place, #copy{id = Id}) ->

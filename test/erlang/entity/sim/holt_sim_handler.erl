@@ -21,7 +21,8 @@ script(Depth) ->
     Next = fun(Percent) -> [script(Depth - 1) || Depth > 0, chance(Percent)] end,
     Count = hd([one_of([0, 1, 1, 1, 2, 4]) || Depth > 0] ++ [0]),
     Alarm = fun(Key) ->
-        Set = [{one_of([at, in]), one_of([0, 10, 3000]), Later} || Later <- Next(setting(alarms))],
+        Times = setting(alarm_in_ms),
+        Set = [{one_of([at, in]), one_of(Times), Later} || Later <- Next(setting(alarms))],
         [{Key, Action} || Action <- lists:sublist(Set ++ [cancel || chance(4)], 1)]
     end,
     #{

@@ -76,7 +76,8 @@ is_waiting(Copy) ->
 
 %% A call or a plain message takes no place, and nor does the work that it waits for.
 begins(Copy, {request, #request{origin = Origin, operation = Operation}}) ->
-    IsLimited = Origin =:= cast orelse Origin =:= stored_cast orelse Operation =:= wake,
+    IsPoll = Operation =:= wake orelse Operation =:= tend,
+    IsLimited = Origin =:= cast orelse Origin =:= stored_cast orelse IsPoll,
     put({is_exempt, Copy}, not IsLimited);
 begins(Copy, Event) ->
     put({is_exempt, Copy}, is_tuple(Event) andalso element(1, Event) =:= hurry).

@@ -96,7 +96,7 @@ rests(Copy) ->
 is_parked(Ref, Copy) ->
     {_, #request{origin = Origin, operation = Operation}} = get({request, Ref}),
     holt_sim_places:is_waiting(Copy) andalso
-        (Origin =:= cast orelse Origin =:= stored_cast orelse Operation =:= wake).
+        (lists:member(Origin, [cast, stored_cast]) orelse lists:member(Operation, [wake, tend])).
 
 %%--------------------------------------------------------------------
 %% On the way
@@ -132,7 +132,7 @@ rests_on_state({repair, Action, _Item}) -> Action =:= discard;
 rests_on_state({fire_alarm, _}) -> false;
 rests_on_state({audit, _}) -> false;
 rests_on_state({close, _}) -> false;
-rests_on_state(Operation) -> not lists:member(Operation, [stop, wake]).
+rests_on_state(Operation) -> not lists:member(Operation, [stop, wake, tend]).
 
 succeeds({call, {Id, _}}, Reply, #request{from = {_, Ref}, confirm = Confirm}, Copy) ->
     {Of, Key, Said} = Reply,

@@ -1,9 +1,9 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc The rules about the order of an entity's alarms, and about those that fail beside named
-%% ones.  holt_sim_states sees to it that none is lost, and holt_sim_alarms that none is late.
+%% @doc The rules about the order of an entity's alarms.  holt_sim_states sees to it that none is
+%% lost, and holt_sim_alarms that none is late.
 -module(holt_sim_schedule).
 
--export([begins/1, event/2, effect/2, runs/3, rests/1, failed/4, not_before/3]).
+-export([begins/1, event/2, effect/2, runs/3, rests/1, not_before/3]).
 
 -import(holt_sim, [fetch/2, update/3]).
 -import(holt_sim_entity, [entity_of/1, node_of/1, unix_ms/1]).
@@ -20,13 +20,23 @@ event(_Other, _Copy) ->
     ok.
 
 effect({emit, {alarm_paused, Key, At, _Why, #{backoff_ms := Ms}}}, Copy) ->
-    #{Key := {At, Id}} = alarms(Copy),
-    #{poll_ms := PollMs} = holt_sim:setting(config),
-    ?ENSURE(4 * Ms >= 3 * PollMs, {no_pause, Id}),
-    put({pause, Copy, Id}, unix_ms(Copy) + Ms),
     failed(node_of(Copy), entity_of(Copy), {Key, At}, unix_ms(Copy) + Ms);
+effect({emit, {alarm_waits, Key, _At, _Failures}}, Copy) ->
+    update({listed, Copy}, [], fun(Keys) -> [Key | Keys] end);
+%% Only an alarm that is due stays in the store, and one that has failed is listed meanwhile.
+effect({reply, _, {ok, {queued, NeedsRecheck}, _}}, Copy) ->
+    IsDue = fun({At, _}) -> At =< unix_ms(Copy) end,
+    ?ENSURE(lists:any(IsDue, maps:values(alarms(Copy))), {queued_without_alarm, Copy}),
+    ?ENSURE(NeedsRecheck =:= (failing(Copy) =/= []), {failure_not_listed, Copy}),
+    are_listed(Copy);
 effect(_Other, _Copy) ->
     ok.
+
+failing(Copy) ->
+    [Key || {Key, {_, Id}} <- maps:to_list(alarms(Copy)), holt_sim_pauses:has_failed(Copy, Id)].
+
+are_listed(Copy) ->
+    ?ENSURE(failing(Copy) -- fetch({listed, Copy}, []) =:= [], {failure_not_listed, Copy}).
 
 %% Any copy on this node may keep the pause.
 failed(Node, Entity, Alarm, NotBefore) ->
@@ -47,7 +57,8 @@ runs(Copy, Id, #run{callback = handle_alarm, alarm = Key}) ->
     IsFired = get({is_by_id, Copy, Id}),
     IsAsked = IsFired orelse get({was_retried, Copy}) =:= true,
     ?ENSURE(IsFired orelse At =< unix_ms(Copy), {alarm_early, Id}),
-    ?ENSURE(IsAsked orelse fetch({pause, Copy, Id}, 0) =< unix_ms(Copy), {pause_not_kept, Id}),
+    {PauseEnd, _} = holt_sim_pauses:ends(Copy, Id),
+    ?ENSURE(IsFired orelse PauseEnd =< unix_ms(Copy), {pause_not_kept, Id}),
     ?ENSURE(IsAsked orelse lists:min([At | waiting(Copy)]) =:= At, {alarm_overtaken, Id}),
     update({turn, Copy}, none, fun({Began, Ran}) -> {Began, [Key | Ran]} end);
 runs(Copy, Id, _Request) ->
@@ -59,9 +70,12 @@ waiting(Copy) ->
     [
         At
      || not lists:member(clock, holt_sim:setting(faults)),
-        {Key, {At, _}} <- maps:to_list(maps:without(Ran, alarms(Copy))),
-        not_before(node_of(Copy), entity_of(Copy), {Key, At}) =< Began
+        {At, _} = Alarm <- maps:values(maps:without(Ran, alarms(Copy))),
+        may_run_at(Alarm, Copy) =< Began
     ].
+
+may_run_at({At, Id}, Copy) ->
+    max(At, element(2, holt_sim_pauses:ends(Copy, Id))).
 
 %% An entity that has its value needs no poll for any alarm, unless it is waiting for a place.
 rests(Copy) ->
@@ -71,6 +85,6 @@ rests(Copy) ->
     [
         ?ENSURE(holt_sim_turns:is_armed(holt_sim:now() + Ms, Copy), {no_timer, Id})
      || not IsExcused,
-        {Key, {At, Id}} <- maps:to_list(alarms(Copy)),
-        Ms <- [not_before(node_of(Copy), entity_of(Copy), {Key, At}) - unix_ms(Copy)]
+        {_, Id} = Alarm <- maps:values(alarms(Copy)),
+        Ms <- [may_run_at(Alarm, Copy) - unix_ms(Copy)]
     ].

@@ -173,6 +173,7 @@ token(Key) ->
     element(1, maps:get(Key, table(), {0, none, none})).
 
 put_row(Key, Data, Due) ->
+    holt_sim_poller:stir(),
     Token = holt_sim:id(),
     update(rows, #{}, fun(Rows) -> Rows#{Key => {Token, Data, Due}} end),
     Token.

@@ -188,6 +188,7 @@ carry(Copy, Number, Item) ->
 
 %% Notes which state a row has that the store begins to show.
 carried_in({Copy, Number}, Data) ->
+    holt_sim_poller:stir(),
     Entity = entity_of(Copy),
     States = [After || {N, {_, _, After}} <- fetch({carried, Copy}, []), N =< Number],
     State = lists:last([get({written, Copy}) | States]),
@@ -240,9 +241,6 @@ latest_due(#{outbox := Outbox}, Entity) ->
         true -> Alarm
     end.
 
-%% Only a row with named alarms keeps a pause.
-first_alarm([{unnamed, At}], _Entity) ->
-    At;
 first_alarm(Alarms, Entity) ->
     lists:min([none | [holt_sim_schedule:not_before(any, Entity, Alarm) || Alarm <- Alarms]]).
 

@@ -4,7 +4,7 @@
 %% A turn lasts from a message that a copy takes while it waits for nothing until the next one.
 -module(holt_sim_turns).
 
--export([started/2, begins/2, request/1, operation/1, confirmed/1, is_armed/2]).
+-export([started/1, begins/2, request/1, operation/1, confirmed/1, is_armed/2]).
 -export([event/2, effect/2, restores/2, runs/3, accepted/2, terminates/2, awaits_check/1, rests/1]).
 
 -import(holt_sim_entity, [unix_ms/1]).
@@ -26,7 +26,6 @@
     value = none,
     continues = [],
     has_failed = false,
-    failed_alarm,
     timer_ms = none,
     %% When the store has last found the token good, and when the members have last changed.
     confirmed_ms = none,
@@ -44,8 +43,8 @@
 change(Id, Fun) ->
     put({turns, Id}, Fun(get({turns, Id}))).
 
-started(Id, FailedAlarm) ->
-    put({turns, Id}, #copy{id = Id, failed_alarm = FailedAlarm}).
+started(Id) ->
+    put({turns, Id}, #copy{id = Id}).
 
 begins(Id, Event) ->
     Request = hd([Request || {request, Request} <- [Event]] ++ [none]),
@@ -87,8 +86,6 @@ confirmed(Id) ->
 
 event({members_changed, Ms}, Id) ->
     change(Id, fun(Copy) -> Copy#copy{changed_ms = Ms} end);
-event({request, #request{operation = {repair, retry, {alarm, _}}}}, Id) ->
-    change(Id, fun(Copy) -> Copy#copy{failed_alarm = retried} end);
 event({Stored, Number, Result}, Id) when Stored =:= stored; Stored =:= stored_early ->
     change(Id, fun(Copy) -> answered(Number, Result, Copy) end);
 event(timer, Id) ->
@@ -115,7 +112,9 @@ end_check(_Earlier, Copy) -> Copy.
 effect({store, #job{operation = renew, number = Number}, _}, Id) ->
     change(Id, fun(Copy) -> Copy#copy{check = Number} end);
 %% An outdated copy would tell the poller that nothing is due.
-effect({reply, _, {ok, {later, _}, _}}, Id) ->
+effect({reply, _, {ok, Answer, _}}, Id) when
+    element(1, Answer) =:= later; element(1, Answer) =:= waiting; element(1, Answer) =:= paused
+->
     #copy{began_ms = BeganMs} = Copy = get({turns, Id}),
     ?ENSURE(is_fresh(Copy#copy{changed_ms = BeganMs}), {token_not_checked, wake});
 effect({timer, Ms}, Id) ->
@@ -156,9 +155,7 @@ runs(Id, Message, #run{callback = Callback, value = Value} = Run) ->
 
 runs(#run{callback = handle_continue}, _Message, _State, _Now, Copy) ->
     Copy;
-runs(#run{callback = handle_alarm}, Message, State, Now, Copy) ->
-    IsAsked = get({is_by_id, Copy#copy.id, Message}) orelse Copy#copy.failed_alarm =:= retried,
-    ?ENSURE(IsAsked orelse has_names() orelse is_due(State, Copy, Now), {alarm_early, Message}),
+runs(#run{callback = handle_alarm}, _Message, _State, _Now, Copy) ->
     Copy#copy{has_yielded = true};
 runs(#run{callback = Callback, outbox = Outbox}, Message, State, Now, Copy) ->
     #copy{has_yielded = HasYielded, handlers = Handlers} = Copy,
@@ -180,17 +177,12 @@ is_by_id(#run{callback = handle_call}, #request{origin = Origin}) -> Origin =:= 
 is_by_id(#run{alarm = Key}, #request{operation = Operation}) -> Operation =:= {fire_alarm, Key};
 is_by_id(_Run, _Request) -> false.
 
-%% Beside named alarms a pause may come from the row, and holt_sim_schedule has the rules.
-has_names() ->
-    holt_sim:setting(names) =/= [].
-
-is_due(#state{alarms = #{unnamed := {At, _}}}, #copy{failed_alarm = Failed} = Copy, Now) ->
-    Failed =/= retried andalso not has_names() andalso due_ms(At, Copy) =< Now;
+%% holt_sim_schedule has the rules for several alarms.
+is_due(#state{alarms = #{unnamed := {At, Alarm}}}, #copy{id = Id}, Now) ->
+    {_, PauseEnd} = holt_sim_pauses:ends(Id, Alarm),
+    holt_sim:setting(names) =:= [] andalso max(At, PauseEnd) =< Now;
 is_due(_State, _Copy, _Now) ->
     false.
-
-due_ms(At, #copy{failed_alarm = {At, NotBefore}}) -> max(At, NotBefore);
-due_ms(At, _Copy) -> At.
 
 is_fresh(#copy{is_unconfirmed = true}) ->
     true;
