@@ -51,10 +51,10 @@ watch(#{places := Name}) ->
     _ = monitor(process, Name, [{tag, ?MODULE}]),
     ok.
 
--spec ask(config(), holt_place_queue:kind()) -> question().
-ask(#{places := Name}, Kind) ->
+-spec ask(config(), holt_place_queue:work()) -> question().
+ask(#{places := Name}, Work) ->
     Question = make_ref(),
-    ok = gen_server:cast(Name, {ask, self(), Kind, Question}),
+    ok = gen_server:cast(Name, {ask, self(), Work, Question}),
     Question.
 
 %% @doc Has the grant repeated, if there has been one.  The `receive' of a callback may have taken
@@ -86,10 +86,11 @@ handle_call(room, _From, #data{queue = Queue} = Data) ->
 
 %% @private
 -spec handle_cast(Message, #data{}) -> {noreply, #data{}} when
-    Message :: {ask, pid(), holt_place_queue:kind(), question()} | {ask_again | leave, pid()}.
-handle_cast({ask, Pid, Kind, Question}, #data{queue = Queue, entities = Entities} = Data) ->
+    Message :: {ask, pid(), holt_place_queue:work(), question()} | {ask_again | leave, pid()}.
+handle_cast({ask, Pid, Work, Question}, #data{queue = Queue, entities = Entities} = Data) ->
+    _ = is_beyond_room(Work, Data) andalso (Pid ! {?MODULE, queue_is_long}),
     Watching = Data#data{entities = Entities#{Pid => {monitor(process, Pid), Question}}},
-    {noreply, grant(Watching#data{queue = holt_place_queue:ask(Pid, Kind, Queue)})};
+    {noreply, grant(Watching#data{queue = holt_place_queue:ask(Pid, Work, Queue)})};
 handle_cast({ask_again, Pid}, #data{queue = Queue} = Data) ->
     ok = notify([Pid || holt_place_queue:is_placed(Pid, Queue)], Data),
     {noreply, Data};
@@ -104,6 +105,13 @@ handle_info(recheck, Data) ->
     {noreply, grant(Data#data{is_rechecking = false})};
 handle_info(_Message, Data) ->
     {noreply, Data}.
+
+%% An active entity asks by its own timer, whether or not there is room.  A test has no poller.
+-spec is_beyond_room(holt_place_queue:work(), #data{}) -> boolean().
+is_beyond_room({alarm, _Key}, #data{config = #{sandbox := false}, queue = Queue}) ->
+    holt_place_queue:waiting(alarm, Queue) >= ?ALARMS_MAX;
+is_beyond_room(_Work, _Data) ->
+    false.
 
 -spec remove(pid(), #data{}) -> #data{}.
 remove(Pid, #data{queue = Queue, entities = Entities} = Data) ->

@@ -365,6 +365,8 @@ take({holt_entity_places, granted, Question}, #data{question = Question} = Data)
     begin_work(granted, Data#data{question = none});
 take({holt_entity_places, granted, _Repeated}, Data) ->
     Data;
+take({holt_entity_places, queue_is_long}, Data) ->
+    step(queue_is_long, Data);
 take({holt_entity_places, _, process, _, _}, Data) ->
     step({stop, shutdown}, Data);
 take({holt_entity_sandbox, _, process, _, _}, Data) ->

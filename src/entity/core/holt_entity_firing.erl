@@ -122,7 +122,7 @@ save_pause(Why, #request{origin = call} = Request, Machine) ->
 save_pause(_Why, Request, #machine{config = Config, id = Id, now = Now} = Machine) ->
     Due = holt_entity_due:of_row(row(Machine), Id, Now#now.unix_ms, Config),
     Answer =
-        case has_casts(Machine) of
+        case holt_entity_streams:has_unsent(Machine) of
             true -> {later, 0};
             false -> {paused, holt_entity_effects:alarm_in(Machine), Due}
         end,
@@ -140,7 +140,8 @@ outlook(#machine{state = State, freshness = Freshness, now = #now{unix_ms = Now}
     AlarmMs = holt_entity_effects:alarm_in(Machine),
     IsCurrent = holt_entity_freshness:good_until(Freshness) =/= none,
     IsParked = is_map_key(blank, Marks) andalso Machine#machine.parking =/= unused,
-    case {IsParked orelse has_casts(Machine), holt_entity_schedule:earliest(Row) =< Now} of
+    HasCasts = IsParked orelse holt_entity_streams:has_unsent(Machine),
+    case {HasCasts, holt_entity_schedule:earliest(Row) =< Now} of
         {true, _} when IsCurrent -> {waiting, AlarmMs, Machine#machine.self};
         {_, true} when IsCurrent -> {paused, AlarmMs, holt_entity_state:stored_due(State)};
         _ -> {later, AlarmMs}
@@ -150,7 +151,7 @@ outlook(#machine{state = State, freshness = Freshness, now = #now{unix_ms = Now}
 %% request is a wake.
 -spec tend(#request{}, #machine{}) -> #machine{}.
 tend(Request, #machine{state = State} = Machine) ->
-    IsActive = holt_entity_state:is_restored(State) orelse has_casts(Machine),
+    IsActive = holt_entity_state:is_restored(State) orelse holt_entity_streams:has_unsent(Machine),
     case holt_entity_effects:alarm_in(Machine) of
         0 when not IsActive ->
             HasFailed = holt_entity_schedule:paused(row(Machine)) =/= [],
@@ -169,10 +170,6 @@ note_waiting(Machine) ->
         holt_entity_effects:add({emit, Notice}, Next)
     end,
     lists:foldl(Note, Machine, holt_entity_schedule:paused(Row)).
-
--spec has_casts(#machine{}) -> boolean().
-has_casts(#machine{state = State}) ->
-    not holt_entity_outbox:is_empty(holt_entity_state:outbox(State)).
 
 -spec row(#machine{}) -> holt_entity_row:row().
 row(#machine{state = State}) ->

@@ -31,11 +31,6 @@
 -include("holt_entity_machine.hrl").
 -include("../../store/core/holt_writer.hrl").
 
-%% The caller that has started an entity gets at least this time for its request, and a process
-%% without a value waits so long for another.
--define(UNUSED_MS, 1000).
-%% An entity that is idle but has work looks again after at least this time.
--define(BUSY_MS, 100).
 %% After this time the rest of a batch of casts lets the other requests go first.
 -define(BATCH_MS, 50).
 %% A check of the token is repeated only so long, since a request may be waiting for it.
@@ -86,6 +81,7 @@
     | {members_changed, Ms :: integer()}
     | {hurry, [holt_entity_parking:waiting()]}
     | granted
+    | queue_is_long
     | audited
     | turn
     | timer
@@ -159,7 +155,7 @@
 %% @doc Returns an entity that has yet to load its row.
 -spec new(Identity, #now{}) -> {machine(), [effect()]} when
     Identity :: #{config := map(), id := term(), self := term(), seed := term()}.
-new(#{config := #{idle_ms := IdleMs} = Config} = Identity, #now{ms = Ms} = Now) ->
+new(#{config := Config} = Identity, #now{ms = Ms} = Now) ->
     Machine = #machine{
         config = Config,
         id = map_get(id, Identity),
@@ -173,7 +169,7 @@ new(#{config := #{idle_ms := IdleMs} = Config} = Identity, #now{ms = Ms} = Now) 
         streams = holt_entity_streams:new(),
         used_ms = Ms
     },
-    take_effects(holt_entity_effects:set_timer(idle, max(IdleMs, ?UNUSED_MS), Machine)).
+    take_effects(holt_entity_idle:started(Machine)).
 
 -spec step(event(), #now{}, machine()) -> {machine(), [effect()]}.
 step(Event, Now, Machine) ->
@@ -257,6 +253,8 @@ event(turn, Machine) ->
     holt_entity_streams:begin_turn(Machine);
 event(granted, Machine) ->
     holt_entity_parking:granted(Machine);
+event(queue_is_long, Machine) ->
+    holt_entity_parking:queue_is_long(Machine);
 event({hurry, Waiting}, Machine) ->
     holt_entity_parking:hurry(Waiting, Machine);
 event({reply, Tag, Reply}, Machine) when is_map_key(Tag, Machine#machine.deferred) ->
@@ -370,50 +368,8 @@ expired(deferred, #machine{deferred = Deferred, now = #now{ms = Now}} = Machine)
     Callers = [{Tag, Pid} || {Tag, {#request{from = {Pid, _}}, Until}} <- Calls, Until > Now],
     Next = abandon([Tag || {Tag, {_, Until}} <- Calls, Until =< Now], timeout, Machine),
     holt_entity_effects:set_timer(deferred, ?DEFERRED_MS, add({check_callers, Callers}, Next));
-expired(idle, #machine{used_ms = UsedMs, state = State, now = #now{ms = Now}} = Machine) ->
-    Ms = idle_ms(Machine),
-    case {holt_entity_state:is_restored(State) andalso UsedMs + Ms > Now, is_busy(Machine)} of
-        {true, _} -> holt_entity_effects:set_timer(idle, UsedMs + Ms - Now, Machine);
-        {false, true} -> look_again(busy_ms(Machine), Machine);
-        {false, false} -> holt_entity_stop:stop({shutdown, idle}, Machine)
-    end.
-
--spec idle_ms(machine()) -> timeout().
-idle_ms(#machine{config = #{idle_ms := Ms}, state = State}) ->
-    case holt_entity_state:is_restored(State) of
-        true -> Ms;
-        false -> ?UNUSED_MS
-    end.
-
-%% A wait for the store may be that of a plain message, which must not keep the entity active.  A
-%% load and a deferred reply can take long.
--spec busy_ms(machine()) -> timeout().
-busy_ms(#machine{waits = {flush, _}}) -> ?BUSY_MS;
-busy_ms(#machine{waits = {check, _, _}}) -> ?BUSY_MS;
-busy_ms(Machine) -> max(idle_ms(Machine), ?BUSY_MS).
-
-%% Thousands of entities may wait for hours, for a place or for their stored casts.  They have no
-%% timer meanwhile.
--spec look_again(timeout(), machine()) -> machine().
-look_again(Ms, #machine{parking = Parking} = Machine) ->
-    case Parking =/= unused orelse holt_entity_streams:has_unsent(Machine) of
-        true -> Machine;
-        false -> holt_entity_effects:set_timer(idle, Ms, Machine)
-    end.
-
--spec rest(machine()) -> machine().
-rest(#machine{timers = #{idle := _}} = Machine) -> Machine;
-rest(Machine) -> look_again(busy_ms(Machine), Machine).
-
--spec arm_idle(machine()) -> machine().
-arm_idle(Machine) ->
-    holt_entity_effects:set_timer(idle, idle_ms(Machine), Machine).
-
--spec is_busy(machine()) -> boolean().
-is_busy(#machine{agenda = Agenda, deferred = Deferred, pace = Pace} = Machine) ->
-    Agenda =/= [] orelse map_size(Deferred) > 0 orelse holt_entity_pace:waiting(Pace) > 0 orelse
-        Machine#machine.waits =/= none orelse holt_entity_streams:is_busy(Machine) orelse
-        Machine#machine.parking =/= unused.
+expired(idle, Machine) ->
+    holt_entity_idle:expired(Machine).
 
 %% The caller may be frozen, and must not take the entity's exit for a sign that its call was never
 %% handled.  An entity that no longer owes a reply can be evicted again.
@@ -478,7 +434,7 @@ next_task(#machine{parting = Reason, deferred = Deferred} = Machine) when
     advance(holt_entity_stop:stop(Reason, Machine#machine{parting = none}));
 next_task(Machine) ->
     case next_set_aside(any, Machine) of
-        {none, Next} -> rest(Next);
+        {none, Next} -> holt_entity_idle:rest(Next);
         {Request, Next} -> advance(serve(Request, Next))
     end.
 
@@ -596,7 +552,8 @@ loaded(cancelled, Machine) ->
 open(Data, #machine{config = #{version := Version}, agenda = [Request | _]} = Machine) ->
     case holt_entity_state:open(Version, Data) of
         {ok, State} ->
-            arm_idle(holt_entity_streams:resume(holt_entity_firing:adopt(State, Machine)));
+            Adopted = holt_entity_firing:adopt(State, Machine),
+            holt_entity_idle:arm(holt_entity_streams:resume(Adopted));
         {error, _} when ?IS_DELETE(Request#request.operation) ->
             open(unreadable, Machine);
         {error, Why} ->
@@ -836,7 +793,7 @@ returned({ok, #outcome{value = Value, dumped = {dumped, Dumped}} = Outcome}, res
     AfterSave = holt_entity_after_save:loaded(State, Machine#machine.after_save),
     Saves = holt_entity_saves:restored(Value, Machine#machine.saves),
     Loaded = Machine#machine{state = State, saves = Saves, after_save = AfterSave, used_ms = Now},
-    Restored = holt_entity_effects:arm_alarm(arm_idle(Loaded)),
+    Restored = holt_entity_effects:arm_alarm(holt_entity_idle:arm(Loaded)),
     Active = add({emit, {activated, not is_map_key(blank, Marks)}}, Restored),
     commit(Outcome#outcome{dumped = same}, #request{operation = init}, Active);
 returned({error, Why}, restore, Machine) ->
@@ -1024,7 +981,7 @@ review(#machine{config = Config, id = Id, state = State, now = #now{unix_ms = No
 
 -spec refuse(Why :: term(), #request{}, machine()) -> machine().
 refuse(Why, Request, #machine{state = none} = Machine) ->
-    arm_idle(holt_entity_effects:refuse(Request, Why, Machine));
+    holt_entity_idle:arm(holt_entity_effects:refuse(Request, Why, Machine));
 refuse(Why, Request, Machine) ->
     holt_entity_effects:refuse(Request, Why, Machine).
 

@@ -11,6 +11,7 @@
 -module(holt_entity_parking).
 
 -export([may_run/2, park/2, next/2, granted/1, hurry/2, release/1, leave/1]).
+-export([queue_is_long/1, keeps_active/1]).
 
 -export_type([parking/0, waiting/0]).
 
@@ -20,6 +21,8 @@
     %% Each courier has at most one.
     requests = queue:new() :: queue:queue(#request{}),
     has_alarm = false :: boolean(),
+    %% The alarm has asked behind so many others that it may as well wait in the store.
+    is_far_back = false :: boolean(),
     place = none :: none | asked | granted | used
 }).
 
@@ -133,6 +136,20 @@ granted(#machine{parking = #parking{place = asked} = Parking} = Machine) ->
     Machine#machine{parking = Parking#parking{place = granted}};
 granted(Machine) ->
     Machine.
+
+-spec queue_is_long(#machine{}) -> #machine{}.
+queue_is_long(#machine{parking = #parking{place = asked} = Parking} = Machine) ->
+    Machine#machine{parking = Parking#parking{is_far_back = true}};
+queue_is_long(Machine) ->
+    Machine.
+
+%% @doc Returns whether the entity has to stay active for its turn.  If only an alarm waits far
+%% back, the poller wakes it again when there is room.
+-spec keeps_active(#machine{}) -> boolean().
+keeps_active(#machine{parking = #parking{is_far_back = true, place = asked, requests = Queue}}) ->
+    queue:any(fun(#request{from = From}) -> From =/= none end, Queue);
+keeps_active(#machine{parking = Parking}) ->
+    Parking =/= unused.
 
 %% @doc Runs the casts that a call waits for.  The entity stays in the queue for a place, so that no
 %% grant can be on its way for an earlier question.

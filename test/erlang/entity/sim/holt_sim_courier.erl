@@ -80,8 +80,9 @@ step(Id, Event, #process{courier = Courier} = Process) ->
 execute({deliver, Delivery} = Effect, Id, #process{node = Node, receiver = Entity} = Process) ->
     put({courier, Id}, Process#process{is_busy = true}),
     Request = #request{operation = {stream, Delivery}, origin = stored_cast},
+    Again = fun() -> execute(Effect, Id, get({courier, Id})) end,
     case holt_sim_queue:has_queued(Process#process.sender, Entity) of
-        true -> at(300, Node, fun() -> execute(Effect, Id, get({courier, Id})) end);
+        true -> holt_sim_queue:on_change(Node, Entity, Again);
         false -> request(Id, Request, Process)
     end;
 execute(close, Id, #process{stream = Stream} = Process) ->

@@ -13,7 +13,11 @@ limit() ->
     map_get(concurrency, holt_sim:setting(config)).
 
 ask(Copy, Kind) ->
-    ask(holt_sim_entity:node_of(Copy), Copy, {Kind, holt_sim_entity:entity_of(Copy)}).
+    Node = holt_sim_entity:node_of(Copy),
+    Waiting = lists:filter(fun is_waiting/1, holt_sim_entity:on(Node)),
+    IsFarBack = Kind =:= alarm andalso length(Waiting) > holt_sim:setting(room),
+    IsFarBack andalso holt_sim_entity:post(Copy, queue_is_long),
+    ask(Node, Copy, {Kind, holt_sim_entity:entity_of(Copy)}).
 
 ask(Node, Copy, {_Kind, Entity} = Work) ->
     Line = fetch({line, Node}, []),
@@ -86,6 +90,8 @@ event(granted, Copy) ->
     is_waiting(Copy) andalso put({place, Copy}, granted),
     Holders = [Other || Other <- holt_sim_entity:on(holt_sim_entity:node_of(Copy)), has_one(Other)],
     ?ENSURE(length(Holders) =< limit(), {too_many_places, Holders});
+event(queue_is_long, Copy) ->
+    put({may_leave, Copy}, true);
 event({hurry, Senders}, Copy) ->
     put({hurried, Copy}, Senders);
 event({request, #request{operation = {casts, Messages}, from = {Courier, _}}}, Copy) ->
@@ -111,9 +117,11 @@ effect({ask_for_place, _Kind}, Copy) ->
     ?ENSURE(put({place, Copy}, asked) =:= undefined, {place_asked_twice, Copy});
 effect(leave_place, Copy) ->
     put({has_left_line, Copy}, erase({place, Copy}) =:= asked);
-%% No timer stops a copy that waits, or removes the blank row that its casts need.
+%% No timer stops a copy that waits, or removes the blank row that its casts need.  Only an alarm
+%% beyond the room goes back to the store.
 effect({exit, {shutdown, idle}}, Copy) ->
-    ?ENSURE(get({has_left_line, Copy}) =/= true, {turn_lost, Copy});
+    MayLeave = get({may_leave, Copy}) =:= true andalso not holt_sim_replies:has_open_casts(Copy),
+    ?ENSURE(MayLeave orelse get({has_left_line, Copy}) =/= true, {turn_lost, Copy});
 effect({store, #job{operation = delete}, _}, Copy) ->
     IsPolled = is_waiting(Copy) andalso holt_sim_turns:operation(Copy) =:= wake,
     MayExpire = map_get(expire_ms, holt_sim:setting(config)) =/= infinity,

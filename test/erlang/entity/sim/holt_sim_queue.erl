@@ -3,7 +3,7 @@
 %% holt_cast_delivery makes their decisions.
 -module(holt_sim_queue).
 
--export([cast/4, pass_on/1, has_queued/2, are_all_held/0]).
+-export([cast/4, pass_on/1, has_queued/2, on_change/3, are_all_held/0]).
 
 -import(holt_sim, [at/3, fetch/2, one_of/1]).
 
@@ -28,6 +28,9 @@ unpack(Message) -> [Message].
 
 has_queued(Copy, Entity) ->
     lists:member({holt_sim_entity:node_of(Copy), Copy, Entity}, holt_sim_waiting:places()).
+
+on_change(Node, Entity, Fun) ->
+    holt_sim:update({queue_waiters, Node, Entity}, [], fun(Funs) -> Funs ++ [Fun] end).
 
 are_all_held() ->
     lists:all(fun is_held/1, holt_sim_waiting:places()).
@@ -69,6 +72,8 @@ ended(Result, Node, Entity) ->
     {How, Gone, Next} =
         holt_cast_delivery:ended(Result, holt_sim:now(), get({queue, Node, Entity})),
     put({queue, Node, Entity}, Next),
+    [at(0, Node, Fun) || Fun <- fetch({queue_waiters, Node, Entity}, [])],
+    erase({queue_waiters, Node, Entity}),
     [holt_sim_waiting:left(Id, How) || Id <- ids(Gone)].
 
 %% A node that stops interrupts its couriers, whose attempts stay where they are.

@@ -6,7 +6,7 @@
 -module(holt_sim_replies).
 
 -export([event/2, effect/2, accepted/3, refused/1, rests/1, deferred/1, replies/1]).
--export([sent/2, returned/2, is_handled/1, finish/0]).
+-export([sent/2, returned/2, is_handled/1, has_open_casts/1, finish/0]).
 
 -import(holt_sim, [fetch/2, update/3]).
 -import(holt_sim_entity, [entity_of/1]).
@@ -91,6 +91,10 @@ rests(Copy) ->
     Open = maps:without(maps:keys(deferred(Copy)), fetch({open, Copy}, #{})),
     Forgotten = maps:filter(fun(_Subject, Ref) -> not is_parked(Ref, Copy) end, Open),
     ?ENSURE(not IsDone orelse map_size(Forgotten) =:= 0, {request_forgotten, Forgotten}).
+
+has_open_casts(Copy) ->
+    Open = [get({request, Ref}) || Ref <- maps:values(fetch({open, Copy}, #{}))],
+    [x || {_, #request{origin = Origin}} <- Open, lists:member(Origin, [cast, stored_cast])] =/= [].
 
 %% No call waits for a place.
 is_parked(Ref, Copy) ->

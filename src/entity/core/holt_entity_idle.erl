@@ -1,0 +1,67 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Decides when {@link holt_entity_machine} passivates an entity that is not used.
+%%
+%% Thousands of entities may wait for hours, for a place or for their stored casts.  They have no
+%% timer meanwhile, and get one again when that wait is over.
+-module(holt_entity_idle).
+
+-export([started/1, arm/1, rest/1, expired/1]).
+
+-include("holt_entity_machine.hrl").
+
+%% The caller that has started an entity gets at least this time for its request, and a process
+%% without a value waits so long for another.
+-define(UNUSED_MS, 1000).
+%% An entity that is idle but has work looks again after at least this time.
+-define(BUSY_MS, 100).
+
+-spec started(#machine{}) -> #machine{}.
+started(#machine{config = #{idle_ms := Ms}} = Machine) ->
+    holt_entity_effects:set_timer(idle, max(Ms, ?UNUSED_MS), Machine).
+
+-spec arm(#machine{}) -> #machine{}.
+arm(Machine) ->
+    holt_entity_effects:set_timer(idle, idle_ms(Machine), Machine).
+
+%% @doc Follows the last task of a step.
+-spec rest(#machine{}) -> #machine{}.
+rest(#machine{timers = #{idle := _}} = Machine) -> Machine;
+rest(Machine) -> look_again(Machine).
+
+%% @doc Takes the end of the timer.
+-spec expired(#machine{}) -> #machine{}.
+expired(#machine{used_ms = UsedMs, state = State, now = #now{ms = Now}} = Machine) ->
+    Ms = idle_ms(Machine),
+    case {holt_entity_state:is_restored(State) andalso UsedMs + Ms > Now, is_busy(Machine)} of
+        {true, _} -> holt_entity_effects:set_timer(idle, UsedMs + Ms - Now, Machine);
+        {false, true} -> look_again(Machine);
+        {false, false} -> holt_entity_stop:stop({shutdown, idle}, Machine)
+    end.
+
+-spec look_again(#machine{}) -> #machine{}.
+look_again(Machine) ->
+    case holt_entity_parking:keeps_active(Machine) orelse holt_entity_streams:has_unsent(Machine) of
+        true -> Machine;
+        false -> holt_entity_effects:set_timer(idle, busy_ms(Machine), Machine)
+    end.
+
+-spec idle_ms(#machine{}) -> timeout().
+idle_ms(#machine{config = #{idle_ms := Ms}, state = State}) ->
+    case holt_entity_state:is_restored(State) of
+        true -> Ms;
+        false -> ?UNUSED_MS
+    end.
+
+%% A wait for the store may be that of a plain message, which must not keep the entity active.  A
+%% load and a deferred reply can take long.
+-spec busy_ms(#machine{}) -> timeout().
+busy_ms(#machine{waits = {flush, _}}) -> ?BUSY_MS;
+busy_ms(#machine{waits = {check, _, _}}) -> ?BUSY_MS;
+busy_ms(Machine) -> max(idle_ms(Machine), ?BUSY_MS).
+
+-spec is_busy(#machine{}) -> boolean().
+is_busy(#machine{agenda = Agenda, deferred = Deferred, pace = Pace} = Machine) ->
+    Agenda =/= [] orelse map_size(Deferred) > 0 orelse holt_entity_pace:waiting(Pace) > 0 orelse
+        Machine#machine.waits =/= none orelse holt_entity_streams:is_busy(Machine) orelse
+        holt_entity_parking:keeps_active(Machine).
