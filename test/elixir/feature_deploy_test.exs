@@ -66,6 +66,37 @@ defmodule Holt.FeatureDeployTest do
     end
   end
 
+  for {from, to} <- [new: :new, new: :old, old: :new] do
+    @tag :extended
+    test "a stopping #{from} node leaves its backlog and a failing alarm to a #{to} one" do
+      args = %{old: @old, new: []}
+      file = Path.join(System.tmp_dir!(), "holt-jobs-#{System.pid()}-#{System.unique_integer()}")
+      on_exit(fn -> File.rm(file) end)
+      types = [:holt_ct_jobs, :holt_ct_entity]
+      children = for type <- types, do: :holt_entity.child_spec(type, %{concurrency: 1})
+      env = [:holt_ct_jobs.env(file, 500)]
+      cluster = Lab.cluster(1, children: children, env: env, args: args[unquote(from)])
+      [stops] = Lab.ready(cluster.nodes, types)
+      stuck? = &match?([%{attempts: _}], Test.call(&1, :holt_entity, :stuck, [:holt_ct_entity]))
+
+      for request <- [{:set, :on_alarm, &:erlang.exit/1}, {:alarm, 0}],
+          do: :ok = Test.call(stops, :holt_entity, :call, [:holt_ct_entity, 1, request])
+
+      Lab.await(fn -> stuck?.(stops) end)
+      [_, stays] = Lab.ready([stops, add_node(cluster, args[unquote(to)])], types)
+      ids = for n <- 1..100, do: {:cast, Enum.at([:stateful, :stateless], rem(n, 2)), n}
+      Lab.all(stops, {:holt_entity, :cast}, for(id <- ids, do: [:holt_ct_jobs, id, elem(id, 2)]))
+      :ok = Test.shutdown(stops)
+      assert map_size(:holt_ct_jobs.runs(file)) < 100
+
+      :ok = Test.call(stays, :holt_ct_jobs, :hurry, [])
+      Lab.await(fn -> Test.call(stays, :holt_outbox, :longest, [:holt_target_entity, 1]) == [] end)
+      runs = for {_job, runs} <- :holt_ct_jobs.runs(file), do: length(runs)
+      assert runs == List.duplicate(1, 100)
+      Lab.await(fn -> stuck?.(stays) end)
+    end
+  end
+
   # Replaces the older of two nodes, while the other one makes calls.
   defp replace(cluster, [oldest, stays], args) do
     client = Lab.client(stays, Enum.to_list(1..8), {Growing, :add, [300]})
