@@ -13,8 +13,8 @@ defmodule Holt.Store do
   operations at once, as set by `:store_concurrency`.
 
   If a write fails because of the row's own data, return `{:error, {:invalid_row, detail}}` or
-  PostgreSQL's error. That ends a call's `retry` and drops an ordinary cast. After any other error those
-  are repeated, but casts only for five minutes if it is `:rejected` and the health checks pass.
+  PostgreSQL's error. That ends a call's `retry` and drops an ordinary cast. After any other error
+  those are repeated, but casts only for five minutes if it is `:rejected` and the checks pass.
 
   An entity type with `index: true` also needs the callbacks of `Holt.Store.Index`.
   """

@@ -61,7 +61,9 @@ resume(Outcome, Pid, Target, Request, Deadline) ->
 offer(Target, Request, Ms) ->
     Deadline = holt_deadline:new(Ms),
     Call = #call{target = Target, request = Request, sender = self(), deadline = Deadline},
-    attempt(Ms, Call#call{is_offer = true}).
+    Result = attempt(Ms, Call#call{is_offer = true}),
+    ok = holt_search_slots:give_back(),
+    Result.
 
 %% @doc Sends plain messages if nothing has to be waited for.  Returns `sent', or else what the kind
 %% has resolved the target to.
@@ -84,7 +86,16 @@ attempt(Ms, #call{target = {Kind, Address}, request = Request} = Call) ->
         Pid when is_pid(Pid) -> send(Pid, Ms, Call);
         wait -> await_process(Call);
         recalled -> {recalled, Kind:late(Address, Request)};
-        Resolved -> follow(Kind:absent(Resolved, Address, Request, Call#call.deadline), Call)
+        Resolved -> absent(Resolved, Ms, Call)
+    end.
+
+%% The wait for a slot says nothing about the target, so it takes none of the courier's time.
+-spec absent(Resolved :: term(), Ms :: non_neg_integer(), #call{}) -> result().
+absent(Resolved, Ms, #call{target = {Kind, Address}, request = Request} = Call) ->
+    NeedsSlot = Call#call.is_offer andalso Kind:confirms_casts(),
+    case NeedsSlot andalso holt_search_slots:take(Kind:instance(Address)) of
+        taken -> attempt(Ms, Call#call{deadline = holt_deadline:new(Ms)});
+        _HeldOrNeedless -> follow(Kind:absent(Resolved, Address, Request, Call#call.deadline), Call)
     end.
 
 -spec look(#call{}) -> pid() | wait | recalled | term().
@@ -98,11 +109,12 @@ look(#call{target = {Kind, Address} = Target, request = Request, sender = Sender
 -spec send(pid(), Ms :: non_neg_integer(), #call{}) -> result().
 send(Pid, _Ms, #call{sender = Pid}) ->
     {exit, calling_self};
-send(Pid, Ms, #call{is_offer = true, has_seen_life = false} = Call) ->
+send(Pid, Ms, #call{is_offer = true, has_seen_life = HasSeenLife} = Call) ->
+    ok = holt_search_slots:give_back(),
     SentMs = holt_deadline:now_ms(),
     Outcome = exchange(Pid, Ms, Call),
     IsAlive = holt_cast_delivery:is_sign_of_life(Outcome, holt_deadline:now_ms() - SentMs),
-    judge(Outcome, Pid, Call#call{has_seen_life = IsAlive});
+    judge(Outcome, Pid, Call#call{has_seen_life = HasSeenLife orelse IsAlive});
 send(Pid, Ms, Call) ->
     judge(exchange(Pid, Ms, Call), Pid, Call).
 

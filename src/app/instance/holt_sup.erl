@@ -43,7 +43,7 @@ init(Sources) ->
     Janitor = #{id => holt_janitor, start => {holt_janitor, start_link, [holt_instance]}},
     Discovery = holt_discovery_sup:child_specs(Sources),
     Default = [holt_names:child_spec(All) || {ok, All} <- [holt_names_options:of_default()]],
-    Servers = [holt_gate_server, holt_outbox, holt_pid_index, holt_relay],
+    Servers = [holt_gate_server, holt_search_slots, holt_outbox, holt_pid_index, holt_relay],
     Requests = [#{id => M, start => {M, start_link, []}, shutdown => 30000} || M <- Servers],
     Publishers = holt_publisher:child_specs(),
     Upkeep = [

@@ -73,6 +73,8 @@
     %% When the last sweep began, and the last one that has read all rows.
     swept_at = 0 :: integer(),
     whole_at = 0 :: integer(),
+    %% The rest counts from the end of that one, or a slow store would get none.
+    whole_ended_at = 0 :: integer(),
     has_skipped = false :: boolean(),
     waiting = 0 :: non_neg_integer()
 }).
@@ -136,7 +138,8 @@ skip(Last, #{now := Now} = View, Memory) ->
 may_skip(#{now := Now, members := Members}, #memory{members = {Members, Since}} = Memory) ->
     #memory{poll_ms = PollMs, page = Page, waiting = Waiting, whole_at = WholeAt} = Memory,
     Ms = min(Waiting div Page * PollMs, ?SKIP_MS_MAX),
-    Since + ?SETTLE_MS < WholeAt andalso WholeAt =< Now andalso Now < WholeAt + Ms;
+    Since + ?SETTLE_MS < WholeAt andalso WholeAt =< Now andalso
+        Now < Memory#memory.whole_ended_at + Ms;
 may_skip(_OtherMembers, _Memory) ->
     false.
 
@@ -148,8 +151,10 @@ swept(Began, View, #memory{entries = Entries, poll_ms = PollMs, queued = Queued}
     Waiting = gb_sets:size(Queued) + length([Row || {Row, #entry{status = waiting}} <- All]),
     Next = note_members(View, Memory#memory{swept_at = Began, waiting = Waiting}),
     case Memory#memory.has_skipped of
-        true -> {length(Overdue), Next#memory{has_skipped = false}};
-        false -> {length(Overdue), Next#memory{whole_at = Began}}
+        true ->
+            {length(Overdue), Next#memory{has_skipped = false}};
+        false ->
+            {length(Overdue), Next#memory{whole_at = Began, whole_ended_at = map_get(now, View)}}
     end.
 
 -spec note_members(view(), memory()) -> memory().

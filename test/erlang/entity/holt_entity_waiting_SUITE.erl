@@ -26,6 +26,7 @@ all() ->
         unreturned_ticket_outlasts_its_entity,
         returned_ticket_costs_no_write,
         expiry_costs_no_turn,
+        only_some_couriers_look_for_their_entities_at_once,
         full_type_leaves_room_for_another,
         last_node_logs_what_it_drops
     ] ++ holt_ct:extended([waiting_entity_hibernates]).
@@ -122,6 +123,19 @@ waiting_entity_hibernates(_Config) ->
     [await_equal(Hibernating, fun() -> process_info(Pid, current_function) end) || Pid <- Pids],
     Holder ! go,
     await_equal([], fun() -> lists:filter(fun is_process_alive/1, Pids) end).
+
+%% The type runs nowhere at first, as on the last node of a stop.
+only_some_couriers_look_for_their_entities_at_once(_Config) ->
+    Ids = lists:seq(1, 600),
+    [ok = holt_outbox:send(target(Id), {add, n}) || Id <- Ids],
+    %% A courier monitors the server while it waits.
+    Waiting = fun() ->
+        {monitored_by, Pids} = process_info(whereis(holt_search_slots), monitored_by),
+        length(Pids)
+    end,
+    await_equal(600 - 256, Waiting),
+    start(#{}),
+    ?assertEqual([#{n => 1}], lists:usort([call(Id, get) || Id <- Ids])).
 
 %% The casts share one binary, so they only count as large.  An heir takes them beyond any limit.
 full_type_leaves_room_for_another(_Config) ->
