@@ -44,7 +44,7 @@ init(Sources) ->
     Discovery = holt_discovery_sup:child_specs(Sources),
     Default = [holt_names:child_spec(All) || {ok, All} <- [holt_names_options:of_default()]],
     Servers = [holt_gate_server, holt_search_slots, holt_outbox, holt_pid_index, holt_relay],
-    Requests = [#{id => M, start => {M, start_link, []}, shutdown => 30000} || M <- Servers],
+    Requests = [#{id => M, start => {M, start_link, []}, shutdown => shutdown(M)} || M <- Servers],
     Publishers = holt_publisher:child_specs(),
     Upkeep = [
         #{id => M, start => {M, start_link, []}}
@@ -53,3 +53,8 @@ init(Sources) ->
     Base = [Janitor, Heartbeat, holt_writer_sup:child_spec() | Upkeep ++ Publishers],
     Children = Base ++ Requests ++ Discovery ++ Default,
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.
+
+%% Each step of the outbox's stop has a limit of its own.  A kill would lose casts without a word.
+-spec shutdown(Server :: module()) -> timeout().
+shutdown(holt_outbox) -> infinity;
+shutdown(_Server) -> 30000.
