@@ -709,7 +709,8 @@ postpone({run, Machine}, Request) ->
 postpone({wait, Machine}, #request{operation = {continue, _}} = Request) ->
     wait(room, Request, holt_entity_parking:release(Machine));
 postpone({wait, Machine}, Request) ->
-    Again = Request#request{is_checked = false},
+    %% One of them may set an earlier alarm than that which has been chosen.
+    Again = Request#request{is_checked = false, alarm = next},
     case next_set_aside(stored_cast, Machine) of
         {none, Next} -> wait(room, Again, Next);
         {Delivery, Next} -> prepend([Delivery, Again], Next)
