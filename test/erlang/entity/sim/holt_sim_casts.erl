@@ -118,8 +118,11 @@ release({Stream, {parcel, Parcel}}, Number, Copy) ->
     Owed = fetch({owed, Copy}, #{}),
     Ids = [Id || Id <- lists:map(fun id/1, Casts), is_map_key(Id, Owed)],
     put({owed, Copy}, maps:without(Ids, Owed)),
-    [put({cast_at, Stream, At}, [id(Cast)]) || {At, Cast} <- lists:enumerate(First, Casts)],
-    holt_sim_states:carry(Copy, Number, fun() -> [stored(Id, Copy, Receiver) || Id <- Ids] end);
+    %% A copy whose save fails may have given the same numbers to other casts.
+    holt_sim_states:carry(Copy, Number, fun() ->
+        [put({cast_at, Stream, At}, [id(Cast)]) || {At, Cast} <- lists:enumerate(First, Casts)],
+        [stored(Id, Copy, Receiver) || Id <- Ids]
+    end);
 release({Stream, {skip, Position}}, Number, Copy) ->
     case holt_sim_turns:operation(Copy) of
         {drop, Asked} ->

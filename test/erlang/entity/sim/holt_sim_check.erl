@@ -61,8 +61,16 @@ event(Event, Copy) ->
     [Rules:event(Event, Copy) || Rules <- ?RULES].
 
 effect(Effect, Copy) ->
-    [put(full_ms, holt_sim:now()) || {emit, {failed, {backlog_too_large, _, _}}} <- [Effect]],
+    note_full_row(Effect),
     [Rules:effect(Effect, Copy) || Rules <- ?RULES].
+
+%% A named alarm logs the same failure, but only after each of its pauses.
+note_full_row({emit, {failed, {backlog_too_large, _, _}}}) ->
+    put(full_ms, holt_sim:now());
+note_full_row({emit, {alarm_survived, _, {backlog_too_large, _, _}, PauseMs}}) ->
+    put(full_ms, holt_sim:now() + PauseMs);
+note_full_row(_Other) ->
+    ok.
 
 %% A result is accepted, unless the machine reports an overload or a failure.
 concluded(undefined, _Copy, _Effects) ->

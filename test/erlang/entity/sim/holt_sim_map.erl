@@ -223,14 +223,21 @@ replace(#write{key = Key, id = Id, origin = Origin, holders = Holders} = Write) 
 %% The model lets the next copy start earlier on the same node, as after a kill.  It may start
 %% anywhere in runs without deletes and fast clocks, in which a late save can do no harm.
 pinned_node(Key) ->
-    #{expire_ms := Ms} = holt_sim:setting(config),
-    MayUndo =
-        holt_sim:setting(deletes) orelse Ms =/= infinity orelse
-            lists:member(clock, holt_sim:setting(faults)),
     case writes(Key) of
-        [#write{holders = [Node], origin = Node} | _] when MayUndo -> Node;
+        [#write{holders = [Node], origin = Node} | _] -> hd([Node || may_undo(Key)] ++ [none]);
         _ -> none
     end.
+
+may_undo(Key) ->
+    #{expire_ms := Ms} = holt_sim:setting(config),
+    holt_sim:setting(deletes) orelse Ms =/= infinity orelse
+        lists:member(clock, holt_sim:setting(faults)) orelse lists:any(fun is_blank/1, writes(Key)).
+
+%% The poller deletes such a row in any run.
+is_blank(#write{row = {Data, _Due}}) ->
+    is_map_key(blank, map_get(marks, holt_sim_states:row(Data)));
+is_blank(_Delete) ->
+    true.
 
 %% Returns whether another node has all that this one has.
 has_heir(Node) ->
