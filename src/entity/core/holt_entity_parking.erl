@@ -11,7 +11,7 @@
 -module(holt_entity_parking).
 
 -export([may_run/2, park/2, next/2, granted/1, hurry/2, release/1, leave/1]).
--export([queue_is_long/1, keeps_active/1]).
+-export([queue_is_long/1, keeps_active/1, deliveries/1]).
 
 -export_type([parking/0, waiting/0]).
 
@@ -175,6 +175,13 @@ release(#machine{parking = #parking{place = Place} = Parking} = Machine) when
     holt_entity_effects:add(leave_place, Machine#machine{parking = Parking#parking{place = none}});
 release(Machine) ->
     Machine.
+
+%% @doc Returns the stored casts that wait behind the request which is using the place.
+-spec deliveries(#machine{}) -> [#request{}].
+deliveries(#machine{parking = #parking{place = used, requests = Requests}, agenda = Agenda}) ->
+    [Request || #request{origin = stored_cast} = Request <- Agenda ++ queue:to_list(Requests)];
+deliveries(_Machine) ->
+    [].
 
 %% @doc Gives up the place or the wait for one, when the entity stops.  Couriers send their casts
 %% again after its exit, and alarms stay in its row.

@@ -80,7 +80,7 @@ stop(Reason, #machine{waits = {load, _}} = Machine) ->
 stop(Reason, #machine{deferred = Deferred, phase = Phase, now = #now{ms = Now}} = Machine) ->
     {Deliveries, Emptied} = holt_entity_streams:take_deliveries(holt_entity_parking:leave(Machine)),
     Calls = [Call || {Call, _} <- maps:values(Deferred)],
-    Paused = refuse_all(Deliveries, receiver_restarts, Emptied),
+    Paused = refuse_all(behind_crash(Reason, Machine) ++ Deliveries, receiver_restarts, Emptied),
     Last = [terminate || Phase =/= starting] ++ [exit],
     (add({used, false}, refuse_all(Calls, {outcome_unknown, stopped}, Paused)))#machine{
         phase = {stopping, Reason},
@@ -90,6 +90,13 @@ stop(Reason, #machine{deferred = Deferred, phase = Phase, now = #now{ms = Now}} 
         deferred = #{},
         timers = #{}
     }.
+
+%% The same holds for those that wait for a place.  A failed start has refused its agenda already.
+-spec behind_crash(Reason :: term(), machine()) -> [#request{}].
+behind_crash({shutdown, {crashed, _}}, #machine{phase = running} = Machine) ->
+    holt_entity_parking:deliveries(Machine);
+behind_crash(_Reason, _Machine) ->
+    [].
 
 %% @doc Takes one step of the stop.  The entity leaves as little as possible in its row, since its
 %% successor may never come.
