@@ -91,6 +91,8 @@ place_outlives_no_holder(_Config) ->
     Holder = hold(x),
     [begin cast(Id, slow()), await_waiting(N) end || {N, Id} <- [{1, stopped}, {2, crashes}]],
     [ok] = results([spawn_call(fun() -> holt_entity:stop(?E, stopped) end)]),
+    %% The gauge counts the stopped process until the queue has taken its leave.
+    _ = sys:get_state('holt.holt_ct_entity.places'),
     await_waiting(2),
     exit(Holder, kill),
     {stopped, Stopped} = received(running),

@@ -78,6 +78,8 @@ repeat_shares_the_turn_of_its_first_attempt(_Config) ->
 unreturned_ticket_outlasts_its_entity(_Config) ->
     start(#{}),
     1 = call(deletes, {add, n}),
+    %% The calls are to wait behind the inherited casts.
+    ok = holt_backlog:note_use(),
     [
         begin
             {Ticket, Runs} = {ticket(one, ?HOUR_MS), counters:new(1, [])},
