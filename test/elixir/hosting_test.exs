@@ -44,7 +44,8 @@ defmodule Holt.HostingTest do
     end
 
     :ok = call(caller, Holt.Entity, :cast, [@counter, 1, {:add, :n}])
-    assert call(caller, Holt.Entity, :call, [@counter, 1, :get]) == %{n: 1}
+    # Each remote call has a process of its own, so the read may overtake the cast.
+    Lab.await(fn -> call(caller, Holt.Entity, :call, [@counter, 1, :get]) == %{n: 1} end)
     assert node(call(caller, Holt.Entity, :whereis, [@counter, 1])) == host
     assert call(caller, Holt.Entity, :peek, [@counter, 1]) == {:ok, %{n: 1}}
 

@@ -330,7 +330,8 @@ restarting_child_is_terminated_by_its_last_pid(Config) ->
     await_state(Sup, Pid, restarting),
     ?assertEqual(ok, holt_supervisor:terminate_child(Sup, Pid)),
     ?assertEqual([], holt_supervisor:which_children(Sup)),
-    ?assertEqual(error, holt_keepers:child_of(Sup, Pid)).
+    %% A keeper that was in the start function is killed, and another process removes its rows.
+    wait_until(fun() -> holt_keepers:child_of(Sup, Pid) =:= error end).
 
 complete_member_list_needs_no_settling(Config) ->
     {Sup, _} = start(Config, #{members => [node()], settle_ms => 3600000}),
