@@ -27,7 +27,7 @@
 
 %% A sender waits so long for room.
 -define(ROOM_MS, 5000).
-%% A courier that is recalled is interrupted after the first time, and killed after the second.
+%% A courier that is recalled gets the first time, and one with plain messages also the second.
 -define(RECALL_MS, 1000).
 -define(KILL_MS, 5000).
 
@@ -265,11 +265,7 @@ release(Target, Casts, #queue{delivery = Delivery} = Queue, #data{queues = Queue
     Last = maps:from_list([{Sender, Number} || #cast{sender = Sender, number = Number} <- Casts]),
     maps:foreach(fun(Sender, Number) -> holt_backlog:left(Target, Sender, Number) end, Last),
     ok = holt_backlog:set_full(Target, holt_cast_delivery:is_full(Delivery)),
-    free_room(total_bytes(Casts), Queue, Data#data{queues = Queues#{Target := Queue}}).
-
--spec total_bytes([#cast{}]) -> non_neg_integer().
-total_bytes(Casts) ->
-    lists:sum([Bytes || #cast{bytes = Bytes} <- Casts]).
+    free_room(holt_cast_queue:bytes(Casts), Queue, Data#data{queues = Queues#{Target := Queue}}).
 
 %%--------------------------------------------------------------------
 %% Couriers
@@ -338,18 +334,20 @@ unless_outage(How, Why, {Kind, Address}) ->
 %% Giving queues away
 
 %% Returns the casts that are safe to deliver again, the oldest queue first.  A courier that
-%% waits for an acknowledgement gets a moment for it, and is then interrupted.
+%% waits for an acknowledgement gets a moment for it, and is then interrupted.  It is never killed,
+%% since it may be about to report how many of its casts were applied.
 -spec take_all(#data{}) -> holt_recast:queues().
 take_all(#data{couriers = Recalled} = Data) ->
     maps:foreach(fun(Pid, Target) -> holt_backlog:recall(Target, Pid) end, Recalled),
     {Waiting, Returned} = await_couriers(Recalled, holt_deadline:new(?RECALL_MS), Data),
     _ = [exit(Pid, interrupted) || {Pid, {K, _}} <- maps:to_list(Waiting), K:confirms_casts()],
     {Stuck, Interrupted} = await_couriers(Waiting, holt_deadline:new(?KILL_MS), Returned),
-    maps:foreach(fun(Pid, _Target) -> exit(Pid, kill) end, Stuck),
-    {_None, Quiet} = await_couriers(Stuck, holt_deadline:new(?KILL_MS), Interrupted),
+    _ = [exit(Pid, kill) || {Pid, {K, _}} <- maps:to_list(Stuck), not K:confirms_casts()],
+    Never = holt_deadline:new(holt_deadline:timeout_ms(infinity)),
+    {_None, Quiet} = await_couriers(Stuck, Never, Interrupted),
     Export = fun(#cast{message = Message, position = Position}) -> {Message, Position} end,
     Numbered = [
-        {Number, {Target, ?QUEUE_BYTES + total_bytes(Casts), lists:map(Export, Casts)}}
+        {Number, {Target, ?QUEUE_BYTES + holt_cast_queue:bytes(Casts), lists:map(Export, Casts)}}
      || {Target, #queue{delivery = Delivery}} <- maps:to_list(Quiet#data.queues),
         [#cast{number = Number} | _] = Casts <- [holt_cast_delivery:take_all(Delivery)]
     ],

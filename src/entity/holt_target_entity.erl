@@ -376,10 +376,18 @@ receipt(Pid, #request{ticket = Ticket, history = History}) ->
         false -> {Pid, Ticket}
     end.
 
-%% @doc Tells an entity that it may forget a receipt or a stream.
+%% @doc Tells an entity that it may forget a receipt or a stream.  A busy connection must not hold
+%% up the caller, since a stopping node waits for its couriers.
 -spec return_ticket(pid(), Ticket :: tuple()) -> ok.
 return_ticket(Pid, Ticket) ->
-    gen_server:cast(Pid, {holt_entity, received, Ticket}).
+    Message = {holt_entity, received, Ticket},
+    case erlang:send(Pid, {'$gen_cast', Message}, [nosuspend]) of
+        ok ->
+            ok;
+        nosuspend ->
+            _ = spawn(gen_server, cast, [Pid, Message]),
+            ok
+    end.
 
 -spec unhandled(pid(), address(), #request{}) -> holt_target:step().
 unhandled(_Pid, _Entity, #request{is_elsewhere = true} = Request) ->

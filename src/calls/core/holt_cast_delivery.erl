@@ -232,7 +232,7 @@ end_batch(How, Count, #delivery{batch = [#cast{sender = Sender} | _] = Batch} = 
     {How, Gone, Next#delivery{
         casts = holt_cast_queue:passed(Sender, Casts),
         count = Next#delivery.count - Count,
-        bytes = Next#delivery.bytes - lists:sum([Bytes || #cast{bytes = Bytes} <- Gone])
+        bytes = Next#delivery.bytes - holt_cast_queue:bytes(Gone)
     }}.
 
 -spec put_back(delivery()) -> delivery().
@@ -244,7 +244,7 @@ put_back(#delivery{batch = Batch, casts = Casts} = Delivery) ->
 %% been applied go as one, with their ticket.
 -spec take_all(delivery()) -> [#cast{}].
 take_all(#delivery{attempt = {Ticket, true}, batch = [First | _] = Batch, casts = Casts}) ->
-    Bytes = lists:sum([Own || #cast{bytes = Own} <- Batch]),
+    Bytes = holt_cast_queue:bytes(Batch),
     Packed = First#cast{message = {?REPEAT, Ticket, messages(Batch)}, bytes = Bytes},
     [Packed | holt_cast_queue:to_list(Casts)];
 take_all(Delivery) ->

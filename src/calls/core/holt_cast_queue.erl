@@ -9,6 +9,7 @@
 -module(holt_cast_queue).
 
 -export([new/0, in/2, take/4, put_back/2, hold/3, passed/2, is_held/2, held_since/1, to_list/1]).
+-export([bytes/1]).
 
 -export_type([queue/0]).
 
@@ -145,3 +146,7 @@ held_since(#casts{held_since = Ms}) ->
 to_list(#casts{ready = Ready, held = Held}) ->
     Aside = lists:flatmap(fun queue:to_list/1, maps:values(Held)),
     lists:keysort(#cast.number, Aside) ++ queue:to_list(Ready).
+
+-spec bytes([#cast{}]) -> non_neg_integer().
+bytes(Casts) ->
+    lists:sum([Bytes || #cast{bytes = Bytes} <- Casts]).
