@@ -19,6 +19,8 @@
 -define(UNIX_MS, 1800000000000).
 -define(DRAIN_MS, 1200000).
 -define(FULL_MS, 30000).
+%% A run that takes more ids is in a loop, in which its clock may hardly move.
+-define(IDS_MAX, 2000000).
 -define(FAULTS, [kill, stop, clock, messages, passivation, members, crash]).
 %% The map may lose changes if a node freezes or two copies run.
 -define(SQL_FAULTS, [freeze, store, slow, outage, second_copy, constraint]).
@@ -387,6 +389,7 @@ loop() ->
     {{Ms, _}, {Node, Fun}, Rest} = gb_trees:take_smallest(get(heap)),
     put(heap, Rest),
     put(now, Ms),
+    get(id) < ?IDS_MAX orelse error({violation, livelock}),
     case Node =:= world orelse (is_alive(Node) andalso get({frozen, Node})) of
         false -> ok;
         Held when is_list(Held) -> put({frozen, Node}, [Fun | Held]);

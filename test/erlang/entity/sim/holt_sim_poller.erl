@@ -44,7 +44,9 @@ poll_within(Ms, Node) ->
     put({next_poll, Node}, At),
     at(Ms, Node, fun() -> get({next_poll, Node}) =:= At andalso poll(Node) end).
 
+%% A poller that dozes may have become the owner of a row that this one is about to forget.
 poll(Node) ->
+    put({takers, Node}, holt_sim:takers()) =:= holt_sim:takers() orelse stir(),
     #{now := Now} = View = view(Node),
     Rows = lists:sort([{Due, Key} || {Key, _, Due} <- holt_sim_store:poll(Node), Due =< Now]),
     holt_sim_alarms:check(Now),
