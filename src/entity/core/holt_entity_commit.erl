@@ -20,7 +20,10 @@
 %% other result leaves the machine as it was.  `fill': the row of a deleted entity has to stay, and
 %% the outcome is to come again with the result of `init/1'.
 -type result() ::
-    {ok, holt_entity_outbox:casts(), #machine{}} | fill | refuse | {error, holt_entity:failure()}.
+    {ok, holt_entity_outbox:casts(), #machine{}}
+    | fill
+    | refuse
+    | {refuse_and_stop | error, holt_entity:failure()}.
 %% A reply to the request that is being handled, or to a call whose handler has run earlier.
 -type reply() :: {#request{}, Reply :: term(), current | earlier}.
 -type state() :: holt_entity_state:state().
@@ -168,7 +171,8 @@ answer(#outcome{casts = Casts}, Replies, Request, #machine{config = Config} = Ma
         run ->
             Waiters = waiters(Replies, read, Machine),
             Asked = Request#request{confirm = IsConfirmed},
-            {ok, #{}, holt_entity_effects:answer(Waiters, [], Asked, cast(Casts, Machine))};
+            Sent = holt_entity_streams:send_unsaved(Casts, Machine),
+            {ok, #{}, holt_entity_effects:answer(Waiters, [], Asked, Sent)};
         refuse ->
             refuse
     end.
@@ -176,10 +180,6 @@ answer(#outcome{casts = Casts}, Replies, Request, #machine{config = Config} = Ma
 -spec is_confirmed([reply()]) -> boolean().
 is_confirmed(Replies) ->
     lists:any(fun({#request{confirm = Confirm}, _, _}) -> Confirm end, Replies).
-
--spec cast(holt_entity_outbox:casts(), #machine{}) -> #machine{}.
-cast(Casts, Machine) when map_size(Casts) =:= 0 -> Machine;
-cast(Casts, Machine) -> holt_entity_effects:add({cast, Casts}, Machine).
 
 -spec waiters([reply()], Current :: change | read, #machine{}) -> [holt_writer_copy:waiter()].
 waiters(Replies, Current, Machine) ->
@@ -265,7 +265,7 @@ write(#outcome{casts = Casts} = Outcome, Replies, State, Request, Machine) ->
         {error, {backlog_too_large, _, _} = Why} ->
             case map_size(Casts) > 0 andalso holt_entity_outbox:is_empty(Earlier) of
                 true -> store_without_casts(Outcome, Replies, State, Request, Machine);
-                false -> no_room(holt_entity_admission:decide(Request#request.origin, row), Why)
+                false -> no_room(Why, Request, Machine)
             end;
         {error, Why} ->
             {error, Why}
@@ -293,9 +293,16 @@ admit(Verdicts, Saved) ->
         {false, false} -> {ok, #{}, Saved}
     end.
 
--spec no_room(holt_entity_admission:verdict(), holt_entity:failure()) -> result().
-no_room(refuse, _Why) -> refuse;
-no_room(fail, Why) -> {error, Why}.
+%% The row may be full of casts that wait behind the refused one, which would then never find room.
+%% The entity's next process delivers them without that wait.
+-spec no_room(holt_entity:failure(), #request{}, #machine{}) -> result().
+no_room(Why, #request{origin = Origin}, Machine) ->
+    IsBlocked = Origin =:= cast andalso holt_entity_streams:may_block_itself(Machine),
+    case holt_entity_admission:decide(Origin, row) of
+        refuse when IsBlocked -> {refuse_and_stop, Why};
+        refuse -> refuse;
+        fail -> {error, Why}
+    end.
 
 %% No amount of waiting would make room for these casts.
 -spec store_without_casts(#outcome{}, [reply()], state(), #request{}, #machine{}) -> result().

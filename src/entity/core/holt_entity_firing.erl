@@ -21,15 +21,17 @@ adopt(State, #machine{config = #{incarnation := Incarnation}, now = Now} = Machi
             Machine#machine{state = holt_entity_state:mark_untidy(Adopted)}
     end.
 
-%% @doc Returns the alarm that a request for one is to run now.
+%% @doc Returns the alarm that a request for one is to run now.  An earlier choice does not count,
+%% since other callbacks may have set alarms while the request waited.  Only an alarm that goes
+%% ahead of a request waits for none of those.
 -spec choose(#request{}, #machine{}) -> holt_entity_schedule:key() | none.
-choose(#request{alarm = next}, #machine{now = #now{unix_ms = Now}} = Machine) ->
-    holt_entity_schedule:next(Now, Now, #{}, row(Machine));
-choose(#request{alarm = Key}, #machine{now = #now{unix_ms = Now}} = Machine) ->
+choose(#request{origin = due_alarm, alarm = Key}, #machine{now = #now{unix_ms = Now}} = Machine) ->
     case holt_entity_schedule:is_due(Key, Now, row(Machine)) of
         true -> Key;
         false -> none
-    end.
+    end;
+choose(_Request, #machine{now = #now{unix_ms = Now}} = Machine) ->
+    holt_entity_schedule:next(Now, Now, #{}, row(Machine)).
 
 %% @doc Returns the tasks that replace a request which has to let an alarm go first.
 %%

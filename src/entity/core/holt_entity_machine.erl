@@ -467,7 +467,7 @@ when_saved(hibernate, Machine) ->
 when_saved(await_save, Machine) ->
     Machine;
 when_saved({send, Casts}, Machine) ->
-    add({cast, Casts}, add({emit, casts_not_stored}, Machine));
+    holt_entity_streams:send_unsaved(Casts, add({emit, casts_not_stored}, Machine));
 when_saved(reload, Machine) ->
     holt_entity_effects:acquire(#request{operation = wake}, Machine);
 when_saved({stop, Reason}, #machine{phase = starting} = Machine) ->
@@ -709,8 +709,7 @@ postpone({run, Machine}, Request) ->
 postpone({wait, Machine}, #request{operation = {continue, _}} = Request) ->
     wait(room, Request, holt_entity_parking:release(Machine));
 postpone({wait, Machine}, Request) ->
-    %% One of them may set an earlier alarm than that which has been chosen.
-    Again = Request#request{is_checked = false, alarm = next},
+    Again = Request#request{is_checked = false},
     case next_set_aside(stored_cast, Machine) of
         {none, Next} -> wait(room, Again, Next);
         {Delivery, Next} -> prepend([Delivery, Again], Next)
@@ -829,6 +828,8 @@ commit(Outcome, Request, Machine) ->
             Filling#machine{counter = Machine#machine.counter};
         refuse ->
             overloaded(Request, Machine);
+        {refuse_and_stop, Why} ->
+            holt_entity_stop:fail(Why, overloaded(Request, Machine));
         {error, Why} ->
             failed(Why, Request, Machine)
     end.

@@ -72,7 +72,7 @@ retry({cast, Stream, _Number}, _Found, Machine) ->
 retry({alarm, _Due}, {alarm, Key}, #machine{state = State} = Machine) ->
     Row = holt_entity_schedule:resume(Key, holt_entity_state:row(State)),
     Resumed = Machine#machine{state = holt_entity_state:set_row(Row, State)},
-    holt_entity_effects:append(#request{operation = alarm, alarm = Key}, Resumed).
+    holt_entity_effects:append(#request{operation = alarm}, Resumed).
 
 %% The courier skips the cast only after the save.  Otherwise the cast could stay in the row, and
 %% yet be overtaken by the next.  The receiver accepts a gap in the numbers.

@@ -56,11 +56,19 @@ not_loaded(Why, #machine{agenda = Agenda} = Machine) ->
 
 -spec fail(holt_entity:failure(), machine()) -> machine().
 fail(Why, #machine{seed = Seed, now = #now{ms = Now}} = Machine) ->
-    Stopping = stop({shutdown, Why}, add({emit, {failed, Why}}, Machine)),
+    Stopping = stop({shutdown, Why}, add({emit, {failed, Why}}, pause_parked(Machine))),
     case Why =:= fenced orelse Why =:= {outcome_unknown, fenced} of
         true -> prepend([{pause, Now + 1 + erlang:phash2(Seed, ?FENCED_MS)}], Stopping);
         false -> Stopping
     end.
+
+%% The couriers that wait for a place pause as those in stop/2 do.  A failed start has refused its
+%% agenda already.
+-spec pause_parked(machine()) -> machine().
+pause_parked(#machine{phase = starting} = Machine) ->
+    Machine;
+pause_parked(Machine) ->
+    refuse_all(holt_entity_parking:deliveries(Machine), receiver_restarts, Machine).
 
 %% @doc Stops an entity for the reason of an exit signal or a callback.
 -spec exit_with(Reason :: term(), machine()) -> machine().
@@ -80,7 +88,7 @@ stop(Reason, #machine{waits = {load, _}} = Machine) ->
 stop(Reason, #machine{deferred = Deferred, phase = Phase, now = #now{ms = Now}} = Machine) ->
     {Deliveries, Emptied} = holt_entity_streams:take_deliveries(holt_entity_parking:leave(Machine)),
     Calls = [Call || {Call, _} <- maps:values(Deferred)],
-    Paused = refuse_all(behind_crash(Reason, Machine) ++ Deliveries, receiver_restarts, Emptied),
+    Paused = refuse_all(Deliveries, receiver_restarts, Emptied),
     Last = [terminate || Phase =/= starting] ++ [exit],
     (add({used, false}, refuse_all(Calls, {outcome_unknown, stopped}, Paused)))#machine{
         phase = {stopping, Reason},
@@ -90,13 +98,6 @@ stop(Reason, #machine{deferred = Deferred, phase = Phase, now = #now{ms = Now}} 
         deferred = #{},
         timers = #{}
     }.
-
-%% The same holds for those that wait for a place.  A failed start has refused its agenda already.
--spec behind_crash(Reason :: term(), machine()) -> [#request{}].
-behind_crash({shutdown, {crashed, _}}, #machine{phase = running} = Machine) ->
-    holt_entity_parking:deliveries(Machine);
-behind_crash(_Reason, _Machine) ->
-    [].
 
 %% @doc Takes one step of the stop.  The entity leaves as little as possible in its row, since its
 %% successor may never come.

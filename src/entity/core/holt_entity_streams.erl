@@ -23,6 +23,7 @@
 %% The sender
 -export([resume/1, report/2, tidy/4, save_again/4, answer_audit/3, has_unsent/1, moving_bytes/1]).
 -export([drop/3, throttle/1, unthrottle/1, hold/1, stalled/1]).
+-export([send_unsaved/2, may_block_itself/1]).
 
 -export_type([streams/0, delivery/0, reply/0]).
 
@@ -61,7 +62,9 @@
     %% `leaving': the entity is about to stop, and postpones nothing.
     throttle = off :: off | on | {waiting, Bytes :: pos_integer()} | leaving,
     %% The backlog that a stall has allowed.  It shrinks again with the backlog.
-    allowed_bytes = 0 :: non_neg_integer()
+    allowed_bytes = 0 :: non_neg_integer(),
+    %% This process has sent an ordinary cast to its own entity.
+    has_cast_to_itself = false :: boolean()
 }).
 
 -opaque streams() :: #streams{}.
@@ -365,6 +368,21 @@ drop(Asked, Request, #machine{state = State} = Machine) ->
             Releases = [{Stream, {skip, Last}} || {_, Stream, Last, _} <- Reports],
             save_again(Waiters, Releases, Request, lists:foldl(fun report/2, Machine, Reports))
     end.
+
+%% @doc Sends casts as ordinary ones.  The process's later stored casts wait behind them.
+-spec send_unsaved(holt_entity_outbox:casts(), #machine{}) -> #machine{}.
+send_unsaved(Casts, Machine) when map_size(Casts) =:= 0 ->
+    Machine;
+send_unsaved(Casts, #machine{config = #{name := Type}, id = Id, streams = Streams} = Machine) ->
+    HasCast = Streams#streams.has_cast_to_itself orelse is_map_key({Type, Id}, Casts),
+    Noted = Machine#machine{streams = Streams#streams{has_cast_to_itself = HasCast}},
+    holt_entity_effects:add({cast, Casts}, Noted).
+
+%% @doc Returns whether stored casts may wait behind an ordinary one that the entity has to handle.
+-spec may_block_itself(#machine{}) -> boolean().
+may_block_itself(#machine{config = #{name := Type}, id = Id, state = State, streams = Streams}) ->
+    Streams#streams.has_cast_to_itself andalso
+        holt_entity_outbox:unsent({Type, Id}, holt_entity_state:outbox(State)) =/= none.
 
 -spec has_unsent(#machine{}) -> boolean().
 has_unsent(#machine{state = State}) ->

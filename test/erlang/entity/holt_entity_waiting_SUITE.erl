@@ -26,6 +26,9 @@ all() ->
         unreturned_ticket_outlasts_its_entity,
         returned_ticket_costs_no_write,
         expiry_costs_no_turn,
+        alarm_is_chosen_when_its_turn_comes,
+        any_failure_pauses_the_casts_behind_it,
+        cast_does_not_wait_for_the_casts_behind_it,
         only_some_couriers_look_for_their_entities_at_once,
         full_type_leaves_room_for_another,
         last_node_logs_what_it_drops
@@ -115,6 +118,57 @@ expiry_costs_no_turn(_Config) ->
     ?assertEqual([early, late], Order),
     Last ! go.
 
+%% Only a sandbox keeps the poller's request while its alarm waits.
+alarm_is_chosen_when_its_turn_comes(_Config) ->
+    start(#{concurrency => 1, sandbox => true}),
+    Holder = hold(x),
+    Set = fun(Alarms) -> call(a, fun(_From, State) -> {reply, ok, State, Alarms} end) end,
+    ok = Set([{alarm, late, {at, 1}}]),
+    await_waiting(1),
+    ok = holt_entity:stop(?E, a),
+    await_waiting(0),
+    Entity = {?E, holt_entity_sandbox:scope(holt_entity_config:find(?E), a)},
+    Poller = spawn_call(fun() -> holt_target_entity:deliver(Entity, wake, 30000) end),
+    await_waiting(1),
+    ok = Set([{alarm, late, {at, 3}}, {alarm, early, {at, 2}}]),
+    Holder ! go,
+    [{ok, done}] = results([Poller]),
+    ?assertEqual(#{fired => [late, early, late]}, call(a, get)).
+
+any_failure_pauses_the_casts_behind_it(_Config) ->
+    start(#{concurrency => 1, state_bytes_max => 4096}),
+    Failures = [
+        {crashed, fun(_State) -> error(poison) end},
+        {bad_return, fun(_State) -> nonsense end},
+        {state_too_large, fun(State) -> {noreply, State#{large => rand:bytes(5000)}} end}
+    ],
+    [
+        begin
+            Holder = hold(x),
+            First = stored_attempt(Kind, Failing),
+            Second = stored_attempt(Kind, {add, n}),
+            %% The answer to a further stream shows that the entity has set both aside.
+            _ = stored_attempt(Kind, {add, n}),
+            Holder ! go,
+            ?assertMatch({ok, {failed, 0, Why}, _} when element(1, Why) =:= Kind, answer(First)),
+            ?assertEqual({error, receiver_restarts}, answer(Second))
+        end
+     || {Kind, Failing} <- Failures
+    ].
+
+%% The second step finds the row full of the first one's cast, which has to follow that step.
+cast_does_not_wait_for_the_casts_behind_it(_Config) ->
+    start(#{}),
+    Step = fun(State) ->
+        Large = binary:copy(<<0>>, 9000000),
+        cast(a, fun(#{bytes := Sum} = Later) -> {noreply, Later#{bytes := Sum + size(Large)}} end),
+        {noreply, State#{step => make_ref()}}
+    end,
+    ok = call(a, {set, bytes, 0}),
+    ok = holt_entity:stop(?E, a),
+    [ok, ok] = call(a, fun(_From, State) -> {reply, [cast(a, Step), cast(a, Step)], State} end),
+    await_equal(18000000, fun() -> map_get(bytes, call(a, get)) end).
+
 waiting_entity_hibernates(_Config) ->
     start(#{concurrency => 1, idle_ms => 100, poll_ms => 60000}),
     Holder = hold(x),
@@ -187,8 +241,17 @@ ticket(Origin, AgeMs) ->
     holt_cast_ticket:new(os:system_time(millisecond) - AgeMs, Position).
 
 attempt(Id, Messages, Ticket) ->
+    send(Id, {casts, Messages}, Ticket).
+
+stored_attempt(Id, Message) ->
+    Now = os:system_time(millisecond),
+    Stream = holt_entity_outbox:new_stream({?E, sender}, atom_to_binary(?E), make_ref(), Now),
+    {ok, {challenge, Proof}, _} = answer(send(Id, {stream, {Stream, none, 1, [Message]}}, none)),
+    send(Id, {stream, {Stream, Proof, 1, [Message]}}, none).
+
+send(Id, Operation, Ticket) ->
     _ = call(Id, get),
-    Request = {holt_entity, {casts, Messages}, Ticket, false, 30000, none, [], none},
+    Request = {holt_entity, Operation, Ticket, false, 30000, none, [], none},
     gen_server:send_request(holt_entity:whereis(?E, Id), Request).
 
 answer(Attempt) ->

@@ -64,11 +64,8 @@ effect(Effect, Copy) ->
     note_full_row(Effect),
     [Rules:effect(Effect, Copy) || Rules <- ?RULES].
 
-%% A named alarm logs the same failure, but only after each of its pauses.
 note_full_row({emit, {failed, {backlog_too_large, _, _}}}) ->
     put(full_ms, holt_sim:now());
-note_full_row({emit, {alarm_survived, _, {backlog_too_large, _, _}, PauseMs}}) ->
-    put(full_ms, holt_sim:now() + PauseMs);
 note_full_row(_Other) ->
     ok.
 

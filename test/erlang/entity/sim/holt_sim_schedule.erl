@@ -14,9 +14,7 @@
 begins(Copy) ->
     put({turn, Copy}, {unix_ms(Copy), []}).
 
-event({request, #request{operation = {repair, retry, _}}}, Copy) ->
-    put({was_retried, Copy}, true);
-event(_Other, _Copy) ->
+event(_Event, _Copy) ->
     ok.
 
 effect({emit, {alarm_paused, Key, At, _Why, #{backoff_ms := Ms}}}, Copy) ->
@@ -55,11 +53,10 @@ runs(_Copy, _Id, #run{callback = handle_continue}) ->
 runs(Copy, Id, #run{callback = handle_alarm, alarm = Key}) ->
     #{Key := {At, Id}} = alarms(Copy),
     IsFired = get({is_by_id, Copy, Id}),
-    IsAsked = IsFired orelse get({was_retried, Copy}) =:= true,
     ?ENSURE(IsFired orelse At =< unix_ms(Copy), {alarm_early, Id}),
     {PauseEnd, _} = holt_sim_pauses:ends(Copy, Id),
     ?ENSURE(IsFired orelse PauseEnd =< unix_ms(Copy), {pause_not_kept, Id}),
-    ?ENSURE(IsAsked orelse lists:min([At | waiting(Copy)]) =:= At, {alarm_overtaken, Id}),
+    ?ENSURE(IsFired orelse lists:min([At | waiting(Copy)]) =:= At, {alarm_overtaken, Id}),
     update({turn, Copy}, none, fun({Began, Ran}) -> {Began, [Key | Ran]} end);
 runs(Copy, Id, _Request) ->
     ?ENSURE(waiting(Copy) =:= [], {ahead_of_alarm, Id}).
