@@ -14,6 +14,9 @@ defmodule Holt.Migration do
   `Holt.Store.Postgres.schema/1`. Call them from `up/0` and `down/0`, because Ecto cannot reverse
   them in `change/0`. An invalid option raises `ArgumentError`.
 
+  If a backup or another session has the table in use, a change logs that session's pid and waits
+  for it, while saves go on.
+
   holt does not depend on Ecto; your application does. See the
   [Phoenix guide](docs/guides/phoenix.md#migrations).
 
@@ -23,12 +26,18 @@ defmodule Holt.Migration do
     * `:prefix` - the table's PostgreSQL schema, which `up/1` creates if it is missing. The store
       then needs `table: "prefix.holt_store"`. Without it, the connection's search path decides,
       whatever the prefix of the migration is.
+    * `:lock_timeout` - how many milliseconds one attempt waits for its lock, and so can hold up
+      saves. Defaults to 200.
+    * `:timeout` - the milliseconds after which the function raises instead of trying again.
+      Defaults to `:infinity`.
+
+  Neither time limits your own statements, or an index build that has begun.
   """
 
   @compile {:no_warn_undefined, Ecto.Migration}
 
   @latest 2
-  @common [table: "holt_store", prefix: nil]
+  @common [table: "holt_store", prefix: nil, lock_timeout: 200, timeout: :infinity]
 
   @doc """
   Brings the table to `:version`, which defaults to the latest, #{@latest}.
@@ -39,7 +48,7 @@ defmodule Holt.Migration do
   @spec up(keyword()) :: :ok
   def up(options \\ []) do
     options = with_defaults(options, version: @latest)
-    execute(:holt_postgres_schema.up(table(options), version(options)))
+    execute(:holt_postgres_schema.up(table(options), version(options)), options)
   end
 
   @doc """
@@ -47,11 +56,26 @@ defmodule Holt.Migration do
 
   `version: 2` drops the columns for `index: true` with their indexes, and keeps every state.
   **`version: 1` drops the table, with every state in it.** The schema of `:prefix` stays.
+
+  In a migration that runs for a prefix, such as a tenant's, it raises if it would drop data outside
+  that prefix, unless the option `:prefix` names the table's schema.
   """
   @spec down(keyword()) :: :ok
   def down(options \\ []) do
     options = with_defaults(options, version: 1)
-    execute(:holt_postgres_schema.down(table(options), version(options)))
+    steps = :holt_postgres_schema.down(table(options), version(options))
+    execute(protect_other_tenants(options) ++ steps, options)
+  end
+
+  @spec protect_other_tenants(keyword()) :: [:holt_postgres_migration.step()]
+  defp protect_other_tenants(options) do
+    case {Ecto.Migration.prefix(), options[:prefix]} do
+      {tenant, nil} when tenant != nil ->
+        :holt_postgres_schema.refuse_outside(to_string(tenant), table(options), version(options))
+
+      _ ->
+        []
+    end
   end
 
   @doc """
@@ -60,13 +84,14 @@ defmodule Holt.Migration do
   Name up to four: first those that `:where` tests for equality, then that of `:order_by`. With
   `concurrently: true`, saves go on while the index is built; the migration then needs
   `@disable_ddl_transaction true` and `@disable_migration_lock true`. An index that an interrupted
-  build has left invalid is built again.
+  build has left invalid is built again, and one that another pod is building is waited for.
   """
   @spec create_index([atom() | String.t(), ...], keyword()) :: :ok
   def create_index(fields, options \\ []) do
     options = with_defaults(options, concurrently: false)
     table = table(options)
-    execute(:holt_postgres_schema.ensure_index(table, fields(fields), concurrently(options)))
+    steps = :holt_postgres_schema.ensure_index(table, fields(fields), concurrently(options))
+    execute(steps, options)
   end
 
   @doc "Drops an index of `create_index/2`, and takes the same options."
@@ -74,7 +99,7 @@ defmodule Holt.Migration do
   def drop_index(fields, options \\ []) do
     options = with_defaults(options, concurrently: false)
     table = table(options)
-    execute(:holt_postgres_schema.drop_index(table, fields(fields), concurrently(options)))
+    execute(:holt_postgres_schema.drop_index(table, fields(fields), concurrently(options)), options)
   end
 
   @spec with_defaults(term(), keyword()) :: keyword()
@@ -84,8 +109,48 @@ defmodule Holt.Migration do
   defp with_defaults(other, _defaults),
     do: raise(ArgumentError, "the options are #{inspect(other)}; pass a keyword list")
 
-  @spec execute([String.t()]) :: :ok
-  defp execute(statements), do: Enum.each(statements, &Ecto.Migration.execute/1)
+  @spec execute([:holt_postgres_migration.step()], keyword()) :: :ok
+  defp execute(steps, options) do
+    context = %{
+      query: &query/1,
+      table: table(options),
+      lock_timeout: lock_timeout(options),
+      timeout: timeout(options)
+    }
+
+    Ecto.Migration.execute(fn ->
+      case :holt_postgres_migration.run(steps, context) do
+        :ok -> :ok
+        {:error, exception} -> raise exception
+        {:refused, message} -> raise message
+      end
+    end)
+
+    :ok
+  end
+
+  @spec query(String.t()) :: :holt_postgres_query.result()
+  defp query(sql) do
+    repo = Ecto.Migration.repo()
+    savepoint = if repo.in_transaction?(), do: [mode: :savepoint], else: []
+
+    with {:ok, result} <- repo.query(sql, [], [log: false, timeout: :infinity] ++ savepoint),
+         do: {:ok, result.rows || []}
+  end
+
+  @spec lock_timeout(keyword()) :: pos_integer()
+  defp lock_timeout(options) do
+    if options[:lock_timeout] in 1..3_600_000,
+      do: options[:lock_timeout],
+      else: invalid(:lock_timeout, options, "milliseconds from 1 to 3,600,000")
+  end
+
+  @spec timeout(keyword()) :: timeout()
+  defp timeout(options) do
+    if :holt_deadline.timeout_ms(options[:timeout]) == :error,
+      do: invalid(:timeout, options, "milliseconds or :infinity"),
+      else: options[:timeout]
+  end
 
   @spec table(keyword()) :: :holt_postgres_schema.table()
   defp table(options) do

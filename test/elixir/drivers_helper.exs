@@ -26,11 +26,23 @@ defmodule Holt.Drivers do
     )
   end
 
-  # Without Ecto, the statements of a migration go to its caller.
+  # Without Ecto, a migration runs at once, through p1_pgsql.
   if not Code.ensure_loaded?(Ecto.Migration) do
     Module.create(
       Ecto.Migration,
-      quote(do: def(execute(sql), do: send(self(), {:execute, sql}))),
+      quote do
+        def execute(function), do: function.()
+        def prefix, do: Process.get(:migration_prefix)
+        def repo, do: __MODULE__
+        def in_transaction?, do: false
+
+        def query(sql, [], _options) do
+          case :holt_ct_postgres.sql(Process.get(:migration_db), sql) do
+            {:ok, rows} -> {:ok, %{rows: rows}}
+            {:error, reason} -> {:error, %ErlangError{original: reason}}
+          end
+        end
+      end,
       __ENV__
     )
   end
@@ -83,7 +95,7 @@ defmodule Holt.Drivers do
   end
 
   @doc "Runs `:up` and `:down` of a migration with this body, in the given order."
-  def migrate(db, body, directions) do
+  def migrate(db, body, directions, prefix \\ nil) do
     version = System.unique_integer([:positive])
     module = Module.concat(__MODULE__, "Migration#{version}")
     ecto? = :ecto in found()
@@ -92,21 +104,13 @@ defmodule Holt.Drivers do
 
     for direction <- directions do
       if ecto? do
-        :ok = apply(Ecto.Migrator, direction, [__MODULE__.Repo, version, module, [log: false]])
+        options = [log: false, prefix: prefix]
+        :ok = apply(Ecto.Migrator, direction, [__MODULE__.Repo, version, module, options])
       else
+        Process.put(:migration_db, db)
+        Process.put(:migration_prefix, prefix)
         apply(module, direction, [])
-        execute_received(db)
       end
-    end
-  end
-
-  defp execute_received(db) do
-    receive do
-      {:execute, sql} ->
-        {:ok, _} = :holt_ct_postgres.sql(db, sql)
-        execute_received(db)
-    after
-      0 -> :ok
     end
   end
 

@@ -5,8 +5,8 @@
 
 -export([table/1, name/1, quoted/1, fields/1]).
 -export([create/2, upgrade/1, index/3]).
-%% These statements are safe to repeat.
--export([up/2, down/2, ensure_index/3, drop_index/3]).
+%% These steps of holt_postgres_migration are safe to repeat.
+-export([up/2, down/2, refuse_outside/3, ensure_index/3, drop_index/3]).
 
 -export_type([table/0]).
 
@@ -18,6 +18,7 @@
 -define(NAME_BYTES_MAX, 63).
 
 -type table() :: {Schema :: binary() | none, Name :: binary()}.
+-type step() :: holt_postgres_migration:step().
 
 %%--------------------------------------------------------------------
 %% Names
@@ -85,40 +86,69 @@ alter(Table, Changes) ->
 
 %% @doc `IF NOT EXISTS' would not do: it needs the right to create what exists already, and in
 %% `ALTER TABLE' it takes a lock that holds up every save.
--spec up(table(), Version :: 1 | 2) -> [binary()].
+-spec up(table(), Version :: 1 | 2) -> [step()].
 up({Schema, _} = Table, 1) ->
-    Create = provided(["to_regclass('", quoted(Table), "') IS NULL"], create(Table, 1)),
+    Create = plain(provided([oid(Table), " IS NULL"], create(Table, 1))),
     case Schema of
         none ->
             [Create];
         _ ->
             Quoted = quoted({none, Schema}),
             IsMissing = ["to_regnamespace('", Quoted, "') IS NULL"],
-            [provided(IsMissing, [["CREATE SCHEMA ", Quoted]]), Create]
+            [plain(provided(IsMissing, [["CREATE SCHEMA ", Quoted]])), Create]
     end;
 up(Table, 2) ->
-    up(Table, 1) ++ [provided([columns_of_version_2(Table), " < 3"], upgrade(Table))].
+    up(Table, 1) ++ [{exclusive, provided([columns_of_version_2(Table), " < 3"], upgrade(Table))}].
 
 %% @doc Reverts a version and the later ones.
--spec down(table(), Version :: 1 | 2) -> [binary()].
+-spec down(table(), Version :: 1 | 2) -> [step()].
 down(Table, 1) ->
-    [<<"DROP TABLE IF EXISTS ", (quoted(Table))/binary>>];
+    [{exclusive, ["DROP TABLE IF EXISTS ", quoted(Table)]}];
 down(Table, 2) ->
     Drop = alter(Table, [["DROP COLUMN IF EXISTS ", Name] || {Name, _Type} <- ?OF_VERSION_2]),
-    [provided([columns_of_version_2(Table), " > 0"], Drop)].
+    [{exclusive, provided([columns_of_version_2(Table), " > 0"], Drop)}].
+
+%% @doc Fails if reverting a version would destroy data outside a schema.  That schema's name can be
+%% any text, and a policy may hide the rows.
+-spec refuse_outside(Schema :: binary(), table(), Version :: 1 | 2) -> [step()].
+refuse_outside(Schema, {_, Name} = Table, Version) ->
+    Given = ["convert_from(decode('", binary:encode_hex(Schema), "', 'hex'), 'UTF8')"],
+    Actual = [
+        "(SELECT nspname FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace",
+        [" WHERE pg_class.oid = ", oid(Table), ")"]
+    ],
+    HasVersion = [[" AND ", columns_of_version_2(Table), " = 3"] || Version =:= 2],
+    HasData = [
+        ["row_security_active(", oid(Table), ") OR EXISTS (SELECT FROM ", quoted(Table)],
+        [[" WHERE fields IS NOT NULL" || Version =:= 2], ")"]
+    ],
+    Refusal = [
+        ["RAISE EXCEPTION 'this migration runs for the prefix %, but the table ", Name],
+        " lies outside it and has data, maybe of every tenant; move Holt.Migration to a migration",
+        [" without a prefix, or pass prefix: \"%\" to revert it for all', ", Given, ", ", Actual]
+    ],
+    [plain(provided([Actual, " <> ", Given, HasVersion], [provided(HasData, [Refusal])]))].
+
+-spec oid(TableOrIndex :: table()) -> iodata().
+oid(Relation) ->
+    ["to_regclass('", quoted(Relation), "')"].
 
 -spec columns_of_version_2(table()) -> iodata().
 columns_of_version_2(Table) ->
     Names = lists:join(", ", [[$', Name, $'] || {Name, _Type} <- ?OF_VERSION_2]),
     [
-        ["(SELECT count(*) FROM pg_attribute WHERE attrelid = to_regclass('", quoted(Table), "')"],
+        ["(SELECT count(*) FROM pg_attribute WHERE attrelid = ", oid(Table)],
         [" AND attname IN (", Names, "))"]
     ].
 
--spec provided(Condition :: iodata(), Statements :: [iodata()]) -> binary().
+-spec provided(Condition :: iodata(), Statements :: [iodata()]) -> iodata().
 provided(Condition, Statements) ->
     Body = [[Statement, ";\n"] || Statement <- Statements],
-    iolist_to_binary(["DO $$ BEGIN IF ", Condition, " THEN\n", Body, "END IF; END $$"]).
+    ["IF ", Condition, " THEN\n", Body, "END IF"].
+
+-spec plain(Block :: iodata()) -> step().
+plain(Block) ->
+    {plain, iolist_to_binary(["DO $$ BEGIN ", Block, "; END $$"])}.
 
 %%--------------------------------------------------------------------
 %% Indexes on fields
@@ -128,26 +158,27 @@ index(Table, Fields, Concurrently) ->
     create_index(Table, Fields, ["CONCURRENTLY " || Concurrently]).
 
 %% @doc A concurrent build that is interrupted leaves an index that no query uses.
--spec ensure_index(table(), Fields :: [binary()], Concurrently :: boolean()) -> [binary()].
+-spec ensure_index(table(), Fields :: [binary()], Concurrently :: boolean()) -> [step()].
 ensure_index({Schema, _} = Table, Fields, Concurrently) ->
-    Index = quoted({Schema, index_name(Table, Fields)}),
-    Oid = ["to_regclass('", Index, "')"],
-    IsInvalid = ["(SELECT NOT indisvalid FROM pg_index WHERE indexrelid = ", Oid, ")"],
+    Oid = oid({Schema, index_name(Table, Fields)}),
+    State = iolist_to_binary(["SELECT indisvalid::int::int8 FROM pg_index WHERE indexrelid=", Oid]),
     Refusal = [
         ["RAISE EXCEPTION 'an index on fields needs version 2 of the table ", name(Table), ";"],
         " call Holt.Migration.up(version: 2) first'"
     ],
-    %% Only a concurrent build takes no lock that holds up saves, and it cannot run in a block.
-    Create =
-        case Concurrently of
-            true -> create_index(Table, Fields, "CONCURRENTLY IF NOT EXISTS ");
-            false -> [provided([Oid, " IS NULL"], create_index(Table, Fields, ""))]
-        end,
-    [
-        provided([columns_of_version_2(Table), " < 3"], [Refusal]),
-        provided(IsInvalid, drop_index(Table, Fields, false))
-        | Create
-    ].
+    Check = plain(provided([columns_of_version_2(Table), " < 3"], [Refusal])),
+    [{_Lock, Drop}] = drop_index(Table, Fields, Concurrently),
+    case Concurrently of
+        true ->
+            [Create, Analyze] = create_index(Table, Fields, "CONCURRENTLY IF NOT EXISTS "),
+            [Check, {build, #{state => State, create => Create, drop => Drop, analyze => Analyze}}];
+        false ->
+            [
+                Check,
+                {exclusive, provided(["(", State, ") = 0"], [Drop])},
+                {share, provided([Oid, " IS NULL"], create_index(Table, Fields, ""))}
+            ]
+    end.
 
 %% The planner needs the statistics of the expressions, and ignores those of a partial index.
 -spec create_index(table(), Fields :: [binary()], Modifiers :: iodata()) -> [binary()].
@@ -160,10 +191,13 @@ create_index(Table, Fields, Modifiers) ->
     ],
     [iolist_to_binary(Create), <<"ANALYZE ", (quoted(Table))/binary>>].
 
--spec drop_index(table(), Fields :: [binary()], Concurrently :: boolean()) -> [binary()].
+-spec drop_index(table(), Fields :: [binary()], Concurrently :: boolean()) -> [step()].
 drop_index({Schema, _} = Table, Fields, Concurrently) ->
     Index = quoted({Schema, index_name(Table, Fields)}),
-    [iolist_to_binary(["DROP INDEX ", ["CONCURRENTLY " || Concurrently], "IF EXISTS ", Index])].
+    case Concurrently of
+        true -> [{concurrent, <<"DROP INDEX CONCURRENTLY IF EXISTS ", Index/binary>>}];
+        false -> [{exclusive, <<"DROP INDEX IF EXISTS ", Index/binary>>}]
+    end.
 
 %% The hash tells `[seller, id]' from `[seller_id]', and two names apart that are cut short.
 -spec index_name(table(), Fields :: [binary()]) -> binary().
