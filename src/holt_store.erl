@@ -135,10 +135,14 @@
     order_by := order(),
     'after' := position() | none,
     limit := pos_integer(),
-    read := keys | data | versions
+    read := keys | data | versions,
+    forms => [{Name :: binary(), Regex :: binary()}],
+    expired_ms => integer()
 }.
 %% Asks for the first `limit' rows that meet all conditions and come after a position. A query that
-%% names a field leaves out the rows without fields.
+%% names a field leaves out the rows without fields. `forms' has a regular expression for the rank
+%% of each field that is compared with a date or a time. holt needs the data of the rows that are
+%% due by `expired_ms', and otherwise peeks at each.
 
 -type condition() ::
     {Name :: binary(), in, [rank()]} | {Name :: binary(), '<' | '<=' | '>' | '>=', rank()}.

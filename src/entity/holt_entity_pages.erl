@@ -4,19 +4,20 @@
 %% the caller.
 -module(holt_entity_pages).
 
--export([run/2, fold/4, fold/5, row/2, answer/1, expired_ms/1]).
+-export([run/2, fold/4, row/2, decode/2, answer/1, expired_ms/1]).
 
--export_type([config/0, entry/0, stored/0]).
+-export_type([config/0, entry/0, stored/0, step/1]).
 
 %% The type as the calling process uses it: in a sandbox, its keys have a prefix.
 -type config() :: #{prefix := binary(), atom() => term()}.
 %% A damaged row counts as having a state, so that it can be found and deleted.
 -type stored() :: {ok, holt_entity_row:row()} | {error, Why :: term()}.
 -type entry() :: #{id := term(), position := holt_store:position(), stored := stored() | unread}.
--type step(Acc) :: fun(([entry()], Acc) -> {more | enough, Acc}).
--type select() :: fun((holt_store:query()) -> term()).
+%% It returns how many entries it wants next.
+-type step(Acc) :: fun(([entry()], Acc) -> {Wanted :: integer(), Acc}).
 
--define(PAGE_MAX, 1000).
+%% A stream reads one row beyond each page of 1,000.
+-define(PAGE_MAX, 1001).
 %% A page after the first is at least this long, so that few are needed to skip any rows.
 -define(NEXT_PAGE_MIN, 100).
 
@@ -36,21 +37,18 @@ run(#{store := Store} = Config, Read) ->
 answer({ok, Answer}) -> Answer;
 answer({error, Reason}) -> throw({?MODULE, Reason}).
 
-%% @doc Folds over the pages of a query.  Its limit is the length of a page.
+%% @doc Folds over the pages of a query.  Its limit is the length of the first.
 -spec fold(config(), holt_store:query(), step(Acc), Acc) -> Acc.
-fold(#{store := Store} = Config, Query, Step, Acc) ->
-    fold(fun(Page) -> holt_entity_store:select(Store, Page) end, Config, Query, Step, Acc).
-
--spec fold(select(), config(), holt_store:query(), step(Acc), Acc) -> Acc.
-fold(Select, #{prefix := Prefix} = Config, Query, Step, Acc) ->
+fold(#{store := Store, prefix := Prefix} = Config, Query, Step, Acc) ->
     #{'after' := After, limit := Limit} = Query,
     Max = min(Limit, ?PAGE_MAX),
-    Page = answer(Select(Query#{'after' := within(After, Prefix), limit := Max})),
+    Sent = Query#{'after' := within(After, Prefix), limit := Max, expired_ms => expired_ms(Config)},
+    Page = answer(holt_entity_store:select(Store, Sent)),
     Rows = [Row || #{key := Key} = Row <- Page, has_prefix(Key, Prefix)],
     case Step(lists:flatmap(fun(Row) -> entry(Config, Query, Row) end, Rows), Acc) of
-        {more, Next} when length(Rows) >= Max ->
-            Rest = Query#{'after' := position(lists:last(Rows)), limit := max(Max, ?NEXT_PAGE_MIN)},
-            fold(Select, Config, Rest, Step, Next);
+        {Wanted, Next} when Wanted > 0, length(Rows) >= Max ->
+            Rest = Query#{'after' := position(lists:last(Rows))},
+            fold(Config, Rest#{limit := max(Wanted, ?NEXT_PAGE_MIN)}, Step, Next);
         {_, Last} ->
             Last
     end.
@@ -97,6 +95,7 @@ expired_ms(Config) -> holt_sandbox_clock:read(holt_entity_sandbox:owner_of_calle
 row(#{store := Store} = Config, Key) ->
     decode(Config, answer(holt_entity_store:call_repeatedly(Store, peek, [Key]))).
 
+%% @doc Returns `none' for the data of a row without a state.
 -spec decode(config(), Data :: binary() | none) -> stored() | none.
 decode(#{expire_ms := Ms} = Config, Data) ->
     case Data =/= none andalso holt_entity_row:decode(Data) of

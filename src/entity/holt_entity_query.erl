@@ -8,6 +8,7 @@
 -export_type([request/0]).
 
 -type request() :: #{query := holt_store:query(), cursors := holt_entity_cursor:format()}.
+-type test() :: holt_store:condition() | {Name :: binary(), Form :: binary()}.
 
 -define(LIST, #{where => [], order_by => [], states => false, 'after' => none, limit => 100}).
 -define(CONDITIONS_MAX, 100).
@@ -61,8 +62,10 @@ request(Given, #{kind := Kind, index := HasIndex}) ->
             0 -> key;
             _ -> {text, Kind, Order}
         end,
+    Tests = conditions(Where),
     Query = #{
-        where => conditions(Where),
+        where => [Test || {_, _, _} = Test <- Tests],
+        forms => lists:usort([Form || {_, _} = Form <- Tests]),
         order_by => Order,
         'after' => position(Cursor, Format),
         limit => limit(Limit),
@@ -102,7 +105,7 @@ order(Field) when is_atom(Field); is_binary(Field) ->
 order(Other) ->
     refuse({bad_option, order_by, Other, "one field, [{asc, Field}] or [{desc, Field}]"}).
 
--spec conditions(term()) -> [holt_store:condition()].
+-spec conditions(term()) -> [test()].
 conditions(Map) when is_map(Map) ->
     conditions(maps:to_list(Map));
 conditions(Pairs) when length(Pairs) =< ?CONDITIONS_MAX ->
@@ -110,11 +113,11 @@ conditions(Pairs) when length(Pairs) =< ?CONDITIONS_MAX ->
 conditions(Other) ->
     refuse({bad_option, where, Other, "a map or list of at most 100 fields with their tests"}).
 
--spec condition(term()) -> [holt_store:condition(), ...].
+-spec condition(term()) -> [test(), ...].
 condition({Field, Test}) -> test(name(where, Field), Test);
 condition(Other) -> refuse({bad_option, where, Other, "made of pairs of a field and its test"}).
 
--spec test(Name :: binary(), Test :: term()) -> [holt_store:condition(), ...].
+-spec test(Name :: binary(), Test :: term()) -> [test(), ...].
 test(Name, {in, Values}) when length(Values) =< ?IN_MAX ->
     [{Name, in, lists:usort([rank(Name, Value) || Value <- Values])}];
 test(Name, {in, Other}) ->
@@ -127,19 +130,20 @@ test(Name, {Operator, Value}) when
     Rank = rank(Name, Value),
     _ = Rank =:= rank(Name, nil) andalso
         refuse({bad_test, Name, Value, "which cannot be compared; test it for equality"}),
-    [{Name, Operator, Rank}, of_its_type(Name, Operator, Rank)];
+    [{Name, Operator, Rank} | of_its_type(Name, Operator, Value)];
 test(Name, {Operator, _Value} = Test) when is_atom(Operator) ->
     refuse({bad_test, Name, Test, "whose operator is not one of in, <, <=, > and >="});
 test(Name, Value) ->
     [{Name, in, [rank(Name, Value)]}].
 
--spec of_its_type(Name :: binary(), Operator :: atom(), holt_store:rank()) ->
-    holt_store:condition().
-of_its_type(Name, Operator, Rank) ->
-    {From, Below} = holt_index_text:ranks_of_type(Rank),
+-spec of_its_type(Name :: binary(), Operator :: atom(), Valid :: term()) -> [test(), ...].
+of_its_type(Name, Operator, Term) ->
+    {ok, Value} = holt_entity_index:value(Term),
+    {From, Below, Form} = holt_index_text:ranks_of_type(Value),
+    Forms = [{Name, Form} || Form =/= any],
     case Operator =:= '<' orelse Operator =:= '<=' of
-        true -> {Name, '>=', From};
-        false -> {Name, '<', Below}
+        true -> [{Name, '>=', From} | Forms];
+        false -> [{Name, '<', Below} | Forms]
     end.
 
 -spec name(where | order_by, Field :: term()) -> binary().

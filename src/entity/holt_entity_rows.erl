@@ -24,10 +24,8 @@ list(Config, #{query := #{limit := Limit} = Query, cursors := Format}) ->
 -spec first(config(), holt_store:query()) -> [item()].
 first(Config, #{limit := Limit} = Query) ->
     Step = fun(Entries, Earlier) ->
-        case lists:reverse(items(Config, Query, Entries), Earlier) of
-            Items when length(Items) < Limit -> {more, Items};
-            Items -> {enough, Items}
-        end
+        Items = lists:reverse(items(Config, Query, Entries), Earlier),
+        {Limit - length(Items), Items}
     end,
     case needs_scan(Config, Query) of
         true -> items(Config, Query, holt_entity_scan:first(Config, Query));
@@ -59,19 +57,31 @@ count(#{is_postgres := IsPostgres, sandbox := IsSandbox} = Config, #{query := Gi
         false -> {ok, holt_entity_pages:fold(Config, Query, fun add/2, 0)}
     end.
 
-%% SQL cannot tell whether a row is blank or has expired, so the few that may be are read.
 -spec count_in_sql(config(), holt_store:query()) -> non_neg_integer().
-count_in_sql(#{store := Store} = Config, Query) ->
-    ExpiredMs = holt_entity_pages:expired_ms(Config),
-    Doubtful = fun(Page) -> holt_entity_store:doubtful(Store, Page, ExpiredMs) end,
-    case holt_entity_pages:answer(holt_entity_store:count(Store, Query, ExpiredMs)) of
-        {Certain, 0} -> Certain;
-        {Certain, _} -> holt_entity_pages:fold(Doubtful, Config, Query, fun add/2, Certain)
+count_in_sql(#{store := Store} = Config, Given) ->
+    Query = Given#{expired_ms => holt_entity_pages:expired_ms(Config)},
+    case holt_entity_pages:answer(holt_entity_store:count(Store, Query)) of
+        doubtful -> count_ranges(Config, Query, 0);
+        Count -> Count
     end.
 
--spec add([holt_entity_pages:entry()], non_neg_integer()) -> {more, non_neg_integer()}.
+%% A save can make a row doubtful or certain, so one statement has both kinds for a range of keys.
+-spec count_ranges(config(), holt_store:query(), Earlier :: non_neg_integer()) -> non_neg_integer().
+count_ranges(#{store := Store} = Config, Query, Earlier) ->
+    {Certain, Doubtful} = holt_entity_pages:answer(holt_entity_store:count_range(Store, Query)),
+    WithState = [Key || {Key, Data} <- Doubtful, holt_entity_pages:decode(Config, Data) =/= none],
+    Count = Earlier + Certain + length(WithState),
+    case length(Doubtful) < ?COUNT_PAGE of
+        true ->
+            Count;
+        false ->
+            {Last, _Data} = lists:last(Doubtful),
+            count_ranges(Config, Query#{'after' := {<<>>, Last}}, Count)
+    end.
+
+-spec add([holt_entity_pages:entry()], non_neg_integer()) -> {pos_integer(), non_neg_integer()}.
 add(Entries, Count) ->
-    {more, Count + length(Entries)}.
+    {?COUNT_PAGE, Count + length(Entries)}.
 
 %% @doc Returns the stored form of a state, in this node's version.
 -spec peek(config(), Id :: term()) -> holt_target:result().

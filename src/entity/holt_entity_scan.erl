@@ -22,8 +22,8 @@ is_used(#{store := Store, sandbox := IsSandbox}) ->
 first(Config, #{order_by := none, 'after' := After, limit := Limit} = Query) ->
     Step = fun(Page, Found) ->
         case Found ++ matching(Config, Query, Page) of
-            All when length(All) < Limit -> {more, All};
-            All -> {enough, lists:sublist(All, Limit)}
+            All when length(All) < Limit -> {?PAGE, All};
+            All -> {0, lists:sublist(All, Limit)}
         end
     end,
     fold(Config, After, Step, []);
@@ -35,17 +35,16 @@ first(Config, #{order_by := {Direction, _}, 'after' := After, limit := Limit} = 
          || #{position := Position} = Entry <- matching(Config, Query, Page),
             precedes(Direction, After, Position)
         ],
-        {more, lists:sublist(lists:merge(InOrder, Best, lists:sort(InOrder, New)), Limit)}
+        {?PAGE, lists:sublist(lists:merge(InOrder, Best, lists:sort(InOrder, New)), Limit)}
     end,
     fold(Config, none, Step, []).
 
 -spec count(config(), holt_store:query()) -> non_neg_integer().
 count(Config, Query) ->
-    Step = fun(Page, Count) -> {more, Count + length(matching(Config, Query, Page))} end,
+    Step = fun(Page, Count) -> {?PAGE, Count + length(matching(Config, Query, Page))} end,
     fold(Config, none, Step, 0).
 
--spec fold(config(), holt_store:position() | none, fun(([entry()], Acc) -> {atom(), Acc}), Acc) ->
-    Acc.
+-spec fold(config(), holt_store:position() | none, holt_entity_pages:step(Acc), Acc) -> Acc.
 fold(Config, After, Step, Acc) ->
     All = holt_entity_query:all(data, ?PAGE),
     holt_entity_pages:fold(Config, All#{'after' := After}, Step, Acc).
@@ -56,13 +55,14 @@ precedes(asc, One, Other) -> One < Other;
 precedes(desc, One, Other) -> One > Other.
 
 -spec matching(config(), holt_store:query(), [entry()]) -> [entry()].
-matching(Config, #{where := Where, order_by := Order}, Entries) ->
+matching(Config, #{where := Where, order_by := Order} = Query, Entries) ->
+    Tests = Where ++ [{Name, form, Form} || {Name, Form} <- maps:get(forms, Query, [])],
     [
         Entry#{position := {order_rank(Order, Fields), Key}}
      || #{id := Id, stored := Stored, position := {_, Key}} = Entry <- Entries,
         Result <- [holt_entity_stored:fields(Config, Id, Stored)],
         Fields <- holt_entity_stored:or_logged(Result, Config, Id),
-        lists:all(fun({Name, Test, Given}) -> holds(rank(Name, Fields), Test, Given) end, Where)
+        lists:all(fun({Name, Test, Given}) -> holds(rank(Name, Fields), Test, Given) end, Tests)
     ].
 
 -spec order_rank(holt_store:order(), holt_entity_index:fields()) -> holt_store:rank().
@@ -75,6 +75,7 @@ rank(Name, Fields) ->
 
 -spec holds(Rank, Operator :: atom(), Rank | [Rank]) -> boolean() when Rank :: holt_store:rank().
 holds(Rank, in, Ranks) -> lists:member(Rank, Ranks);
+holds(Rank, form, Regex) -> re:run(Rank, Regex, [dollar_endonly]) =/= nomatch;
 holds(Rank, '<', Bound) -> Rank < Bound;
 holds(Rank, '<=', Bound) -> Rank =< Bound;
 holds(Rank, '>', Bound) -> Rank > Bound;

@@ -42,7 +42,7 @@ finding(#{name := Type, incarnation := Incarnation}) ->
 -spec ask(config()) -> ok.
 ask(#{name := Type, incarnation := Incarnation, store := Store}) ->
     All = holt_entity_query:all(keys, 1),
-    Query = All#{where := [{<<"any">>, in, [<<>>]}], 'after' := {<<>>, <<255>>}},
+    Query = All#{where := [{<<"any">>, '>=', <<>>}], 'after' := {<<>>, <<255>>}},
     Finding =
         case holt_entity_store:select(Store, Query) of
             {ok, _Rows} -> ok;

@@ -16,7 +16,7 @@
 -export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1, may_be_of_row/2]).
 -export([map/1, is_complete/1]).
 -export([call/3, call_repeatedly/3, check/3, claim/1, await_late_writes/2, release/1]).
--export([offers_index/1, select/2, count/3, doubtful/3, index/3]).
+-export([offers_index/1, select/2, count/2, count_range/2, index/3]).
 -export([explain/1]).
 %% For the processes that the types of a store share
 -export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/2]).
@@ -290,7 +290,7 @@ select(#store{module = Module} = Store, #{'after' := After, limit := Max} = Quer
     case {Query, erlang:function_exported(Module, select, 2)} of
         {#{read := data}, _} when ?IS_MAP(Module) ->
             call_helper_repeatedly(holt_store_map, rows, Arguments, Store);
-        {#{read := keys, where := [], order_by := none}, _} ->
+        {#{read := keys, where := [], order_by := none}, _} when not ?IS_POSTGRES(Module) ->
             as_rows(call_repeatedly(Store, list, Arguments));
         {#{where := [], order_by := none}, false} ->
             as_rows(call_repeatedly(Store, list, Arguments));
@@ -306,15 +306,15 @@ key_of({_Rank, Key}) -> Key.
 as_rows({ok, Keys}) -> {ok, [#{key => Key, due => Due, rank => <<>>} || {Key, Due} <- Keys]};
 as_rows({error, Reason}) -> {error, Reason}.
 
-%% @doc Runs {@link holt_postgres_select:count/3}.
--spec count(store(), holt_store:query(), ExpiredMs :: integer()) -> success() | {error, term()}.
-count(#store{module = Module} = Store, Query, ExpiredMs) when ?IS_POSTGRES(Module) ->
-    call_helper_repeatedly(holt_postgres_select, count, [Query, ExpiredMs], Store).
+%% @doc Runs {@link holt_postgres_select:count/2}.
+-spec count(store(), holt_store:query()) -> success() | {error, term()}.
+count(#store{module = Module} = Store, Query) when ?IS_POSTGRES(Module) ->
+    call_helper_repeatedly(holt_postgres_select, count, [Query], Store).
 
-%% @doc Runs {@link holt_postgres_select:doubtful/3}.
--spec doubtful(store(), holt_store:query(), ExpiredMs :: integer()) -> success() | {error, term()}.
-doubtful(#store{module = Module} = Store, Query, ExpiredMs) when ?IS_POSTGRES(Module) ->
-    call_helper_repeatedly(holt_postgres_select, doubtful, [Query, ExpiredMs], Store).
+%% @doc Runs {@link holt_postgres_select:count_range/2}.
+-spec count_range(store(), holt_store:query()) -> success() | {error, term()}.
+count_range(#store{module = Module} = Store, Query) when ?IS_POSTGRES(Module) ->
+    call_helper_repeatedly(holt_postgres_select, count_range, [Query], Store).
 
 -spec call_helper_repeatedly(module(), atom(), [term()], store()) -> success() | {error, term()}.
 call_helper_repeatedly(Module, Function, Arguments, #store{ms = Ms} = Store) ->

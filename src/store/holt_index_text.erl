@@ -82,10 +82,18 @@ rank(Boolean) when is_boolean(Boolean) -> <<"b", (atom_to_binary(Boolean))/binar
 rank(Number) when is_number(Number) -> iolist_to_binary([$n, sum(Number, 2 * ?NUMBER_LIMIT)]);
 rank(Text) -> <<"s", Text/binary>>.
 
-%% @doc Returns the ranks from which and below which a value has the type of this one.
--spec ranks_of_type(holt_store:rank()) -> {From :: holt_store:rank(), Below :: holt_store:rank()}.
-ranks_of_type(<<Type, _/binary>>) ->
-    {<<Type>>, <<(Type + 1)>>}.
+%% @doc Returns the ranks from which and below which a value has the type of this one.  Dates and
+%% times are stored as strings, so they also need a regular expression.  That has no constant
+%% prefix, from which PostgreSQL would derive another bound for its index.
+-spec ranks_of_type(holt_entity_index:value()) ->
+    {From :: holt_store:rank(), Below :: holt_store:rank(), Form :: binary() | any}.
+ranks_of_type({time, _}) ->
+    {<<"s0">>, <<"s3">>, <<"^.[0-2][0-9]:[0-5][0-9]($|:[0-6][0-9])">>};
+ranks_of_type({_DateOrDatetime, _}) ->
+    {<<"s0">>, <<"s:">>, <<"^.[0-9]{4}-[01][0-9]-[0-3][0-9]($|[T ][0-2][0-9]:)">>};
+ranks_of_type(Scalar) ->
+    <<Type, _/binary>> = rank(Scalar),
+    {<<Type>>, <<(Type + 1)>>, any}.
 
 %% Adds exactly, and writes no exponent.  A float counts as its shortest decimal form.
 -spec sum(number(), integer()) -> iodata().

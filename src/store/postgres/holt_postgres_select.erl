@@ -6,7 +6,7 @@
 %% Values are parameters.  Names are part of the text, because an expression index has to match it.
 -module(holt_postgres_select).
 
--export([select/2, count/3, doubtful/3, rank/1]).
+-export([select/2, count/2, count_range/2, rank/1]).
 
 -type handle() :: holt_postgres_query:handle().
 %% SQL with its parameters in place.
@@ -14,31 +14,53 @@
 
 %% The test of holt_entity_due:may_be_blank/1.
 -define(MAY_BE_BLANK, "due_ms & 255 = 255").
+%% If none of so many next keys matches, the matches are sorted instead, unless they are too many.
+-define(NEAR_KEYS, 200).
+-define(SORTED_MAX, 20000).
 
 -spec select(handle(), holt_store:query()) -> {ok, [holt_store:row()]} | {error, term()}.
 select(Handle, Query) ->
-    select(Handle, Query, []).
+    case page(holt_postgres_plan:choose(Handle, Query), Handle, Query) of
+        {ok, Rows} -> {ok, [row(Columns, Query, Handle) || Columns <- Rows]};
+        Error -> Error
+    end.
 
-%% @doc Counts the matching rows that certainly have a state, and the others, which are blank by
-%% their time or are due by `ExpiredMs'.
--spec count(handle(), holt_store:query(), ExpiredMs :: integer()) ->
-    {ok, {Certain :: non_neg_integer(), Doubtful :: non_neg_integer()}} | {error, term()}.
-count(Handle, Query, ExpiredMs) ->
-    Counts = ["SELECT count(*), count(*) FILTER (WHERE ", is_doubtful(ExpiredMs), ")"],
+%% @doc Counts the matching rows.  SQL cannot tell whether a row is blank or has expired, so it
+%% returns `doubtful' if any may.
+-spec count(handle(), holt_store:query()) -> {ok, non_neg_integer() | doubtful} | {error, term()}.
+count(Handle, Query) ->
+    Counts = ["SELECT count(*), count(*) FILTER (WHERE ", is_doubtful(Query), ")"],
     case run(Handle, [Counts, from(Handle, Query)]) of
-        {ok, [[All, Doubtful]]} -> {ok, {All - Doubtful, Doubtful}};
+        {ok, [[All, 0]]} -> {ok, All};
+        {ok, [[_All, _Some]]} -> {ok, doubtful};
         Other -> holt_postgres_query:failure(Other)
     end.
 
-%% @doc Selects the rows that {@link count/3} takes for doubtful.
--spec doubtful(handle(), holt_store:query(), ExpiredMs :: integer()) ->
-    {ok, [holt_store:row()]} | {error, term()}.
-doubtful(Handle, Query, ExpiredMs) ->
-    select(Handle, Query, [" AND ", is_doubtful(ExpiredMs)]).
+%% @doc Returns a page of the doubtful rows, and counts the others in the same snapshot: up to that
+%% page's last key if it is full, and otherwise all.  No key begins with the byte 255.
+-spec count_range(handle(), holt_store:query()) ->
+    {ok, {Certain :: non_neg_integer(), [{holt_store:key(), Data :: binary()}]}} | {error, term()}.
+count_range(Handle, #{limit := Limit} = Query) ->
+    Last = ["(SELECT key FROM doubtful ORDER BY key OFFSET ", {parameter, Limit - 1}, ")"],
+    Sql = [
+        ["WITH doubtful AS (SELECT key, data", from(Handle, Query), " AND ", is_doubtful(Query)],
+        [first(Query), ") SELECT key, data, 0 FROM doubtful UNION ALL SELECT '', '', count(*)"],
+        [from(Handle, Query), " AND ", is_doubtful(Query), " IS NOT TRUE"],
+        [" AND key <= coalesce(", Last, ", ", {parameter, <<255>>}, "::bytea) ORDER BY key"]
+    ],
+    case run(Handle, Sql) of
+        {ok, [[<<>>, _, Count] | Rows]} -> {ok, {Count, [{Key, Data} || [Key, Data, _] <- Rows]}};
+        Other -> holt_postgres_query:failure(Other)
+    end.
 
--spec is_doubtful(ExpiredMs :: integer()) -> sql().
-is_doubtful(ExpiredMs) ->
-    ["(" ?MAY_BE_BLANK " OR due_ms <= ", {parameter, ExpiredMs}, ")"].
+%% A blank row has the atom of that mark among its bytes (holt_entity_row).
+-spec is_doubtful(holt_store:query()) -> sql().
+is_doubtful(Query) ->
+    ["(" ?MAY_BE_BLANK " AND position('blank'::bytea IN data) > 0 OR ", may_expire(Query), ")"].
+
+-spec may_expire(holt_store:query()) -> sql().
+may_expire(#{expired_ms := Ms}) when Ms >= 0 -> ["due_ms <= ", {parameter, Ms}];
+may_expire(_Query) -> "false".
 
 %% @doc Returns the expression for {@link holt_index_text:rank/1} of a field.
 -spec rank(Name :: binary()) -> iolist().
@@ -53,32 +75,63 @@ rank(Name) ->
         " ELSE 'z' END) COLLATE \"C\""
     ].
 
--spec select(handle(), holt_store:query(), Filter :: sql()) ->
-    {ok, [holt_store:row()]} | {error, term()}.
-select(Handle, #{order_by := Order, 'after' := After, limit := Limit} = Query, Filter) ->
-    Sql = [
-        ["SELECT key, coalesce(due_ms, -1), ", rank_column(Order), ", ", read_columns(Query)],
-        [from(Handle, Query), Filter, beyond(After, Order)],
-        [" ORDER BY ", order(Order), " LIMIT ", {parameter, Limit}]
-    ],
-    case run(Handle, Sql) of
-        {ok, Rows} -> {ok, [row(Columns, Query, Handle) || Columns <- Rows]};
+-spec page(holt_postgres_plan:plan(), handle(), holt_store:query()) -> holt_postgres_query:result().
+page(plain, Handle, Query) ->
+    run(Handle, statement(Handle, Query));
+page({merge, Parts}, Handle, #{order_by := Order, limit := Limit}) ->
+    Union = lists:join(" UNION ALL ", [["(", statement(Handle, Part), ")"] || Part <- Parts]),
+    Sql = ["SELECT * FROM (", Union, ") AS parts ORDER BY ", order("3", Order)],
+    run(Handle, [Sql, " LIMIT ", {parameter, Limit}]);
+page(sort, Handle, #{'after' := After} = Query) ->
+    Next = #{where => [], order_by => none, 'after' => After, limit => ?NEAR_KEYS, read => keys},
+    Near = ["SELECT 1::bigint FROM (SELECT fields", from(Handle, Next), first(Next), ") AS near"],
+    case run(Handle, [Near, " WHERE true", conditions(Query), " LIMIT 1"]) of
+        {ok, []} -> sorted(Handle, Query);
+        {ok, [_]} -> page(plain, Handle, Query);
+        Other -> holt_postgres_query:failure(Other)
+    end.
+
+-spec sorted(handle(), holt_store:query()) -> holt_postgres_query:result().
+sorted(Handle, Query) ->
+    Limit = [" LIMIT ", {parameter, ?SORTED_MAX}],
+    Matches = ["SELECT key, due_ms, data, token, fields", from(Handle, Query), Limit],
+    Sql = ["SELECT count(*) OVER (), ", columns(Query), " FROM (", Matches, ") AS matches"],
+    case run(Handle, [Sql, first(Query)]) of
+        {ok, [[?SORTED_MAX | _] | _]} -> page(plain, Handle, Query);
+        {ok, Rows} -> {ok, lists:map(fun erlang:tl/1, Rows)};
         Error -> Error
     end.
+
+-spec statement(handle(), holt_store:query()) -> sql().
+statement(Handle, Query) ->
+    ["SELECT ", columns(Query), from(Handle, Query), first(Query)].
+
+-spec columns(holt_store:query()) -> sql().
+columns(#{order_by := Order} = Query) ->
+    ["key, coalesce(due_ms, -1), ", rank_column(Order), ", ", read_columns(Query)].
+
+-spec first(holt_store:query()) -> sql().
+first(#{order_by := Order, limit := Limit}) ->
+    [" ORDER BY ", order(rank_column(Order), Order), " LIMIT ", {parameter, Limit}].
 
 -spec rank_column(holt_store:order()) -> sql().
 rank_column(none) -> "''";
 rank_column({_Direction, Name}) -> rank(Name).
 
-%% The data of a row that may be blank saves the caller a statement.
+%% The data of a row that may be blank or have expired saves the caller a statement.
 -spec read_columns(holt_store:query()) -> sql().
-read_columns(#{read := keys}) -> "CASE WHEN " ?MAY_BE_BLANK " THEN data ELSE '' END";
-read_columns(#{read := data}) -> "data";
-read_columns(#{read := versions}) -> "data, token, coalesce(fields::text, '')".
+read_columns(#{read := keys} = Query) ->
+    ["CASE WHEN " ?MAY_BE_BLANK " OR ", may_expire(Query), " THEN data ELSE '' END"];
+read_columns(#{read := data}) ->
+    "data";
+read_columns(#{read := versions}) ->
+    "data, token, coalesce(fields::text, '')".
 
 -spec row(Columns :: list(), holt_store:query(), handle()) -> holt_store:row().
 row([Key, -1 | Columns], Query, Handle) ->
     row([Key, none | Columns], Query, Handle);
+row([Key, Due, <<_, _/binary>> | Columns], #{order_by := none} = Query, Handle) ->
+    row([Key, Due, <<>> | Columns], Query, Handle);
 row([Key, Due, Rank, <<>>], #{read := keys}, _Handle) ->
     #{key => Key, due => Due, rank => Rank};
 row([Key, Due, Rank, Placeholder | Version], Query, #{placeholder := Placeholder} = Handle) ->
@@ -89,11 +142,15 @@ row([Key, Due, Rank, Data, Token, Json], _Query, _Handle) ->
     #{key => Key, due => Due, rank => Rank, data => Data, version => {Token, Json}}.
 
 -spec from(handle(), holt_store:query()) -> sql().
-from(#{kind := Kind, quoted_table := Table}, #{where := Where, order_by := Order} = Query) ->
+from(#{kind := Kind, quoted_table := Table}, #{order_by := Order, 'after' := After} = Query) ->
+    [" FROM ", Table, " WHERE kind = ", {parameter, Kind}, conditions(Query), beyond(After, Order)].
+
+-spec conditions(holt_store:query()) -> sql().
+conditions(#{where := Where, order_by := Order} = Query) ->
     [
-        [" FROM ", Table, " WHERE kind = ", {parameter, Kind}],
         [" AND fields IS NOT NULL" || Where =/= [] orelse Order =/= none],
-        [[" AND ", condition(Condition)] || Condition <- Where, not is_implied(Condition, Query)]
+        [[" AND ", condition(Condition)] || Condition <- Where, not is_implied(Condition, Query)],
+        [[" AND ", rank(Name), " ~ ", text(Form)] || {Name, Form} <- maps:get(forms, Query, [])]
     ].
 
 %% PostgreSQL might start its scan of an index at such a bound, far before the cursor.
@@ -109,7 +166,6 @@ is_implied({Name, Operator, Bound}, #{order_by := {Direction, Name}, 'after' := 
 is_implied(_Condition, _Query) ->
     false.
 
-%% An index keeps its order after an equality, but not after a list.
 -spec condition(holt_store:condition()) -> sql().
 condition({Name, in, [Rank]}) ->
     [rank(Name), " = ", text(Rank)];
@@ -131,10 +187,10 @@ beyond({Rank, Key}, {Direction, Name}) ->
     Operator = map_get(Direction, #{asc => " > ", desc => " < "}),
     [" AND (", rank(Name), ", key)", Operator, "(", text(Rank), ", ", {parameter, Key}, "::bytea)"].
 
--spec order(holt_store:order()) -> sql().
-order(none) -> "key";
-order({asc, Name}) -> [rank(Name), ", key"];
-order({desc, Name}) -> [rank(Name), " DESC, key DESC"].
+-spec order(Rank :: sql(), holt_store:order()) -> sql().
+order(_Rank, none) -> "key";
+order(Rank, {asc, _Name}) -> [Rank, ", key"];
+order(Rank, {desc, _Name}) -> [Rank, " DESC, key DESC"].
 
 -spec text(binary()) -> sql().
 text(Text) ->

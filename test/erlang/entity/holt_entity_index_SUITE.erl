@@ -21,6 +21,9 @@ all() ->
         columns_are_readable_in_sql,
         unchanged_fields_write_no_index_entry,
         page_is_one_scan_of_the_index,
+        index_changes_only_the_cost_of_a_page,
+        fold_reads_each_row_once,
+        count_judges_each_row_once,
         blank_row_has_no_fields,
         blank_rows_are_left_out,
         unusable_states_are_left_out_and_reported,
@@ -138,13 +141,57 @@ page_is_one_scan_of_the_index(Config) ->
             Options = #{where => Where, order_by => {Direction, price}, limit => 10},
             {_, Cursor} = holt_entity:list(?LOT, Options#{limit := 900}),
             [{Sql, Parameters}] = statements(fun() -> listed_page(Options#{'after' => Cursor}) end),
-            Explain = <<"EXPLAIN (ANALYZE, BUFFERS) ", Sql/binary>>,
-            {ok, Plan} = holt_ct_postgres:sql(holt_ct_writer:db(Config), Explain, Parameters),
+            Plan = explain(Config, Sql, Parameters),
             ?assertMatch({match, _}, re:run(Plan, "Index Scan.* holt_store_status_price"), Plan),
             ?assertEqual(nomatch, re:run(Plan, "Sort|Rows Removed"), Plan)
         end
      || Direction <- [asc, desc]
     ].
+
+%% The lots of status 2 are the last ones by their keys.
+index_changes_only_the_cost_of_a_page(Config) ->
+    plant(Config, 6000, "CASE WHEN n > 5800 THEN 2 ELSE n % 2 END"),
+    ByPrice = #{where => #{status => {in, [0, 2]}}, order_by => price},
+    Late = #{where => #{status => 2}},
+    Several = #{where => #{status => {in, [1, 2, 3]}}},
+    Queries = [ByPrice, ByPrice#{order_by := {desc, price}}, Late, Several],
+    Pages = fun() -> [three_pages(Options#{limit => 20}) || Options <- Queries] end,
+    Expected = Pages(),
+    [
+        begin
+            migrate(Config, holt_store_postgres:index(Fields)),
+            start(#{}),
+            ?assertEqual(Expected, Pages()),
+            Read = [rows_read(Config, Options#{limit => 20}) || Options <- Queries],
+            ?assert(lists:min(Read) > 20 andalso lists:max(Read) =< Max, Read)
+        end
+     || {Fields, Max} <- [{[status, price], 600}, {[status], 63}]
+    ].
+
+%% The time of each row could be that of a blank one.
+fold_reads_each_row_once(Config) ->
+    plant(Config, 2500, "1"),
+    sql(Config, "UPDATE holt_store SET due_ms = (1::bigint << 42) - 1"),
+    Fold = fun() -> 2500 = holt_entity:fold(?LOT, fun(_Id, Count) -> Count + 1 end, 0) end,
+    ?assertEqual([1001, 1001, 1001], [lists:last(Values) || {_Sql, Values} <- statements(Fold)]).
+
+%% After each statement, other rows look blank to SQL.
+count_judges_each_row_once(Config) ->
+    plant(Config, 2500, "1"),
+    Shuffle = fun(Seed) ->
+        Bit = ["(token * ", integer_to_list(Seed), " % 7 > 3)::int"],
+        sql(Config, ["UPDATE holt_store SET due_ms = (1::bigint << 42) - 1 - ", Bit])
+    end,
+    Shuffle(1),
+    Seeds = atomics:new(1, []),
+    Between = fun(Sql, _Parameters, Run) ->
+        Result = Run(),
+        string:find(Sql, "count(") =:= nomatch orelse Shuffle(1 + atomics:add_get(Seeds, 1, 1)),
+        Result
+    end,
+    ok = holt_ct_postgres:fault({through, Between}),
+    ?assertEqual(2500, holt_entity:count(?LOT, #{where => #{status => 1}})),
+    ?assertEqual(3, atomics:get(Seeds, 1)).
 
 order_ignores_the_collation(Config) ->
     sql(Config, "CREATE DATABASE english TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en'"),
@@ -296,6 +343,36 @@ query(Db, Sql, Parameters) ->
 together(Call) ->
     Plain = fun(Id) -> holt_ct_writer:call(Id, {add, n}) end,
     results([spawn_call(fun() -> Fun(Id) end) || Id <- lists:seq(1, 20), Fun <- [Call, Plain]]).
+
+%% Stores copies of one state, with a status that SQL computes from their number.
+plant(Config, Count, Status) ->
+    start(#{}),
+    ok = call(1, {put, #{note => blank}}),
+    sql(Config, [
+        "INSERT INTO holt_store (kind, key, data, fields) SELECT kind, 'b' || int4send(n + 1000),",
+        [" data, jsonb_build_object('status', ", Status, ", 'price', n % 97) FROM holt_store,"],
+        [" generate_series(1, ", integer_to_list(Count), ") AS n WHERE kind = 'holt_ct_lot'"]
+    ]),
+    ok = holt_entity:delete(?LOT, 1).
+
+three_pages(Options) ->
+    Next = fun(_, Cursor) -> listed_page(Options#{'after' => Cursor}) end,
+    lists:mapfoldl(Next, none, [1, 2, 3]).
+
+rows_read(Config, Options) ->
+    Counts = "(?:on holt_store(?:_\\d+)? .*actual rows=|Removed by Filter: )(\\d+)",
+    lists:sum([
+        binary_to_integer(Count)
+     || {Sql, Parameters} <- statements(fun() -> listed_page(Options) end),
+        string:find(Sql, "pg_index") =:= nomatch,
+        [Line] <- explain(Config, Sql, Parameters),
+        {match, [Count]} <- [re:run(Line, Counts, [{capture, all_but_first, binary}])]
+    ]).
+
+explain(Config, Sql, Parameters) ->
+    Explain = <<"EXPLAIN (ANALYZE, TIMING OFF) ", Sql/binary>>,
+    {ok, Plan} = holt_ct_postgres:sql(holt_ct_writer:db(Config), Explain, Parameters),
+    Plan.
 
 listed_page(Options) ->
     {[_ | _], _Cursor} = holt_entity:list(?LOT, Options).

@@ -29,6 +29,7 @@ groups() ->
     Cases = [
         values_sort_by_type_and_value,
         tests_select_values_of_their_type,
+        dates_and_times_match_no_other_strings,
         pages_stay_right_when_values_repeat,
         listing_follows_saves_and_deletes,
         unindexable_state_is_not_stored
@@ -96,6 +97,17 @@ tests_select_values_of_their_type(Config) ->
             {#{unknown => 1}, []}
         ]
     ].
+
+dates_and_times_match_no_other_strings(Config) ->
+    start(Config, #{}),
+    Strings = [<<>>, never, <<"15 May">>, <<"2026">>, <<"2026-03-01?">>, <<"2026-03-01\n">>],
+    Dates = [{date, {2026, 3, 1}}, {datetime, {{2026, 3, 1}, {9, 0, 0}}}, {iso, <<"2026-03-02">>}],
+    Values = [{time, {20, 0, 0}} | Dates] ++ lists:enumerate(Strings),
+    put_all([{Id, #{v => Value}} || {Id, Value} <- Values]),
+    ?assertEqual([date, datetime, iso], found(#{v => {'>', {1999, 1, 1}}})),
+    ?assertEqual([date, datetime], found(#{v => {'<', {{2026, 3, 1}, {10, 0, 0}}}})),
+    ?assertEqual([time], found(#{v => {'>=', {0, 0, 0}}})),
+    ?assertEqual([time], found(#{v => {'<', {23, 0, 0}}})).
 
 pages_stay_right_when_values_repeat(Config) ->
     start(Config, #{}),
