@@ -34,6 +34,8 @@
     %% waiting for that.
     check = none :: integer() | none,
     patience_ms = 0,
+    %% That time has passed in this turn, before the answer came.
+    has_given_up = false,
     %% The latest answer is a failure, which may be that of a courier's check.
     is_unconfirmed = false,
     %% The start of the latest statement whose success the copy has been told of.
@@ -54,6 +56,7 @@ begins(Id, Event) ->
         request = Request,
         handlers = [],
         has_yielded = false,
+        has_given_up = false,
         patience_ms = lists:min([patience_ms(Request) | [Earlier || Check =/= none]])
     }).
 
@@ -106,8 +109,11 @@ statement_ms({confirmed, Ms}) -> Ms;
 statement_ms({_LoadedOrSaved, _, Ms}) -> Ms;
 statement_ms(_Other) -> none.
 
-end_check(Number, #copy{check = Check} = Copy) when Check =< Number -> Copy#copy{check = none};
-end_check(_Earlier, Copy) -> Copy.
+end_check(Number, #copy{check = Check} = Copy) when Check =< Number ->
+    IsLate = holt_sim:now() > max(Copy#copy.began_ms, Copy#copy.patience_ms),
+    Copy#copy{check = none, has_given_up = IsLate};
+end_check(_Earlier, Copy) ->
+    Copy.
 
 effect({store, #job{operation = renew, number = Number}, _}, Id) ->
     change(Id, fun(Copy) -> Copy#copy{check = Number} end);
@@ -188,7 +194,8 @@ is_fresh(#copy{is_unconfirmed = true}) ->
     true;
 is_fresh(#copy{began_ms = BeganMs, confirmed_ms = Ms, changed_ms = ChangedMs} = Copy) ->
     IsUnanswered = Copy#copy.check =/= none andalso holt_sim:now() >= Copy#copy.patience_ms,
-    IsUnanswered orelse (Ms >= BeganMs - ?FRESH_MS andalso Ms >= ChangedMs).
+    IsConfirmed = Ms >= BeganMs - ?FRESH_MS andalso Ms >= ChangedMs,
+    IsUnanswered orelse Copy#copy.has_given_up orelse IsConfirmed.
 
 accepted(#result{value = Value, continues = Continues}, Id) ->
     change(Id, fun(Copy) -> Copy#copy{value = Value, continues = Continues} end).
