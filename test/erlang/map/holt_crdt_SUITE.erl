@@ -325,13 +325,15 @@ subscribers_are_told(Config) ->
 on_diffs_is_told_all_in_order(Config) ->
     Map = start(Config, #{on_diffs => {?MODULE, tell, [self(), diffs]}}),
     ok = holt_crdt:put(Map, a, 1),
+    %% Until the callback has the existing entries, a change only becomes part of those.
+    ?assertEqual([{put, a, 1}], diffs(1)),
     ok = holt_crdt:put(Map, a, 2),
     ok = holt_crdt:delete(Map, a),
     ok = holt_crdt:put(Map, b, 1),
     %% Nothing has changed by that.
     ok = holt_crdt:put(Map, b, 1),
     ok = holt_crdt:put(Map, c, 1),
-    ?assertEqual([{put, a, 1}, {put, a, 2}, {delete, a}, {put, b, 1}, {put, c, 1}], diffs(5)),
+    ?assertEqual([{put, a, 2}, {delete, a}, {put, b, 1}, {put, c, 1}], diffs(4)),
     %% Who comes later is told what there is.
     Root = whereis(Map),
     holt_ct:kill(Root),
