@@ -20,6 +20,7 @@
     holt_sim_overload,
     holt_sim_replies,
     holt_sim_casts,
+    holt_sim_erasure,
     holt_sim_waiting,
     holt_sim_schedule,
     holt_sim_pauses,

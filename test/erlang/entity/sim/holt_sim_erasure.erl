@@ -3,7 +3,7 @@
 %% applied after one has succeeded.  holt_entity_erasure decides the requests.
 -module(holt_sim_erasure).
 
--export([start/2, applied/1]).
+-export([start/2, applied/1, event/2, effect/2]).
 
 -include("holt_sim.hrl").
 
@@ -49,3 +49,23 @@ dropped({exit, _Why}, _Caller) ->
 
 applied(Id) ->
     ?ENSURE(get({is_erased, Id}) =/= true, {applied_after_erasure, Id}).
+
+event({stored, _, {loaded, Data, _}}, Copy) ->
+    put({last_row, Copy}, Data);
+event(_Other, _Copy) ->
+    ok.
+
+%% A skip is answered with or after a row that records it, so that the next copy refuses its casts.
+effect(Effect, Copy) ->
+    [put({last_row, Copy}, Data) || {store, #job{operation = {save, Data, _}}, _} <- [Effect]],
+    [
+        ?ENSURE(is_recorded(Stream, Number, get({last_row, Copy})), {skip_not_stored, Copy})
+     || {{_, Ref}, {ok, {applied, Number}, _}} <- holt_sim_replies:replies(Effect),
+        {_, #request{operation = {skip, {Stream, _, _}}}} <- [get({request, Ref})]
+    ].
+
+is_recorded(_Stream, _Number, none) ->
+    false;
+is_recorded(Stream, Number, Data) ->
+    #{inbox := Inbox} = holt_sim_states:row(holt_writer_row:to_binary(Data)),
+    holt_entity_inbox:admit(Stream, none, 1, Inbox) =:= {ok, Number}.
