@@ -25,7 +25,7 @@
 -export_type([member/0, member_info/0, peer_info/0, refused/0, named/0, ready_options/0]).
 -export_type([attributes/0, new_attributes/0, readiness_options/0, not_ready/0, instance/0]).
 -export_type([status/0, node_status/0, node_state/0, instance_status/0, kind/0, counts/0]).
--export_type([member_status/0, note/0, down/0, down_state/0, node_readiness/0]).
+-export_type([member_status/0, note/0, down/0, down_state/0, node_readiness/0, store/0]).
 
 -type member() :: {Name :: atom(), node()}.
 %% One node's part of an instance: the instance's name there, and the node.
@@ -78,7 +78,7 @@
     | {restarting, Instance :: atom()}
     | {not_synchronized, Instance :: atom(), [node()]}
     | {admitting_voter, Instance :: atom()}
-    | {no_store, EntityType :: module(), Reason :: term()}
+    | {no_store, TypeOrSingleton :: term(), Reason :: term()}
     | {too_few_members, Found :: pos_integer(), Required :: pos_integer()}.
 %% A reason why this node is not ready; see {@link readiness/1}.
 
@@ -103,10 +103,14 @@
     state := running | restarting | no_quorum | {unreadable, Reason :: term()},
     counts := counts(),
     members := [member_status()],
-    down := [down()]
+    down := [down()],
+    store => store()
 }.
 %% `name' is an instance's name, an entity type's module or a singleton's id. `down' has at most ten
 %% children, those that crash first.
+
+-type store() :: map | {postgres, Table :: binary()} | {custom, module()}.
+%% The store that an entity type, or a singleton with a lease, has on this node.
 
 -type kind() ::
     entity | singleton | leased_singleton | supervisor | names | registry | groups | map.
@@ -615,7 +619,8 @@ readiness() ->
 %% <li>`{not_synchronized, Instance, Nodes}': the data of these nodes has yet to arrive.</li>
 %% <li>`{admitting_voter, Instance}': a new member has yet to get its vote.</li>
 %% <li>`{no_store, Type, Reason}': this node has never been able to write to an entity type's store,
-%%     or has lost it while other nodes have it.</li>
+%%     or has lost it while other nodes have it. Or a type or singleton has not passed its store
+%%     check, as with `{other_rows, Node}' or `{rows_hidden, Table}'.</li>
 %% <li>`{too_few_members, Found, Required}': see the option `members'.</li>
 %% </ul>
 -spec readiness(readiness_options()) -> ok | {error, [not_ready(), ...]}.

@@ -204,7 +204,10 @@
 %%
 %% <ul>
 %% <li>`store': a {@link holt_store} module or `{Module, Options}'. Defaults to
-%%     {@link holt_store_map}.</li>
+%%     {@link holt_store_map}. Like the other options, it can be set for all types in the
+%%     application setting `entity_defaults'.</li>
+%% <li>`store_check': `false' admits this node although its rows differ from its peers', for a
+%%     deliberate move to another database. Defaults to `true'.</li>
 %% <li>`idle_ms': the time without a call or cast after which an entity is passivated, or
 %%     `infinity'. Defaults to 120,000.</li>
 %% <li>`expire_ms': the time without a change after which a state is deleted, unless it has an
@@ -735,12 +738,21 @@ read(Module, {Function, Arguments}, Callbacks, Read) ->
     case running(Module) of
         #{store := Store} = Config ->
             case {holt_entity_store:offers(Callbacks, Store), holt_hosting:is_call_only(Module)} of
-                {ok, false} -> holt_entity_pages:run(holt_entity_config:current(Module), Read);
+                {ok, false} -> read_here(holt_entity_config:current(Module), Read);
                 {ok, true} -> holt_entity_remote:read(Config, Function, Arguments);
                 {Invalid, _} -> Invalid
             end;
         Invalid ->
             Invalid
+    end.
+
+-spec read_here(holt_entity_config:config(), Read) -> holt_target:result() when
+    Read :: fun((holt_entity_pages:config()) -> holt_target:result()).
+read_here(#{host := Host} = Config, Read) ->
+    case holt_store_check:await_first(Host) of
+        {refused, Reason} -> {exit, {store_error, Reason}};
+        {unfit, {rows_hidden, _Table} = Reason} -> {exit, {store_error, Reason}};
+        _ -> holt_entity_pages:run(Config, Read)
     end.
 
 -spec query(list | count, module(), Options :: term()) -> holt_target:result().

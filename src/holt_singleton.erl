@@ -75,6 +75,8 @@
 %% <li>`child': the child specification. Required.</li>
 %% <li>`store': a {@link holt_store} that grants leases, such as
 %%     `{holt_store_postgres, Options}'.</li>
+%% <li>`store_check': `false' lets this node take the lease although its database differs from its
+%%     peers', for a deliberate move. Defaults to `true'.</li>
 %% <li>`lease_ms': the length of the lease. Defaults to 15,000. If it cannot be renewed, the child
 %%     is asked to stop after 70% of this time, and killed after 90%.</li>
 %% <li>`poll_ms': how often the other nodes try to take the lease. Defaults to 1,000.</li>

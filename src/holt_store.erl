@@ -56,6 +56,19 @@
 %% that answers `due/4' may refuse that id, with an exception or an error that is not `transient'.
 %% The node is then ready, and is judged by `due/4' and by the writes of its entities.
 %%
+%% == Callbacks for the store check ==
+%%
+%% With these two, a store opts in to the option `store_check', which refuses a node whose rows
+%% differ from its peers'. A new node stores a <em>probe</em>, and its peers look for it. Keep the
+%% probes in the same database as the rows, but apart from them.
+%%
+%% <ul>
+%% <li>`put_probe(Handle, Key, Value)' stores the value unless the key has one, and returns
+%%     `{ok, Stored}' with the value that the key then has. After `{error, unsupported}' the node
+%%     passes unchecked.</li>
+%% <li>`delete_probe(Handle, Key)' removes a probe, if it exists, and returns `ok'.</li>
+%% </ul>
+%%
 %% == Callbacks for an index ==
 %%
 %% An entity type with the option `index' needs `list/3', `peek/2' and these three callbacks. A
@@ -192,7 +205,11 @@
 -callback release(handle()) -> ok | {error, term()}.
 -callback batch(handle(), operation(), Calls :: [[term()], ...]) -> Results :: [term()].
 -callback classify(handle(), Reason :: term()) -> error_class().
+-callback put_probe(handle(), Key :: binary(), Value :: binary()) ->
+    {ok, Stored :: binary()} | {error, term()}.
+-callback delete_probe(handle(), Key :: binary()) -> ok | {error, term()}.
 
+-optional_callbacks([put_probe/3, delete_probe/2]).
 -optional_callbacks([list/3, peek/2, child_specs/1, release/1, batch/3, classify/2]).
 -optional_callbacks([save/6, select/2, reindex/2]).
 

@@ -39,6 +39,7 @@
 
 -export([schema/0, schema/1, index/1, index/2]).
 -export([init/2, acquire/3, save/5, renew/4, delete/3, due/4, batch/3, classify/2]).
+-export([put_probe/3, delete_probe/2]).
 -export([list/3, peek/2, save/6, select/2, reindex/2]).
 
 -type handle() :: holt_postgres_query:handle().
@@ -282,6 +283,16 @@ reindex(Handle, Updates) ->
 -spec batch(handle(), holt_store:operation(), [Arguments :: list()]) -> [Result :: term()].
 batch(#{kind := Kind} = Handle, Operation, Calls) ->
     holt_postgres_batch:run(Handle, Operation, [[{Kind, Key} | Rest] || [Key | Rest] <- Calls]).
+
+%% @private
+-spec put_probe(handle(), Key :: binary(), Value :: binary()) -> {ok, binary()} | {error, term()}.
+put_probe(Handle, Key, Value) ->
+    holt_postgres_probe:put(Handle, Key, Value).
+
+%% @private
+-spec delete_probe(handle(), Key :: binary()) -> ok | {error, term()}.
+delete_probe(Handle, Key) ->
+    holt_postgres_probe:delete(Handle, Key).
 
 %% @private
 -spec classify(handle(), Reason :: term()) -> holt_store:error_class().

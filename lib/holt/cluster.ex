@@ -301,7 +301,8 @@ defmodule Holt.Cluster do
     * `{:not_synchronized, instance, nodes}` - the data of these nodes has yet to arrive.
     * `{:admitting_voter, instance}` - a new member has yet to get its vote.
     * `{:no_store, type, reason}` - this node has never been able to write to an entity type's
-      store, or has lost it while other nodes have it.
+      store, or has lost it while other nodes have it. Or a type or singleton has not passed its
+      store check, as with `{:other_rows, node}` or `{:rows_hidden, table}`.
     * `{:too_few_members, found, required}` - see the option `:members`.
   """
   @spec readiness(keyword() | map()) :: :ok | {:error, [:holt_cluster.not_ready(), ...]}

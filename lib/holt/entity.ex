@@ -278,7 +278,10 @@ defmodule Holt.Entity do
   ## Options
 
     * `:store` - `Holt.Store.Map` (default), `{Holt.Store.Postgres, options}`, or your own
-      `Holt.Store`.
+      `Holt.Store`. Like the other options, it can be set for all types with
+      `config :holt, entity_defaults: [store: ...]`.
+    * `:store_check` - `false` admits this node although its rows differ from its peers', for a
+      deliberate move to another database. Defaults to `true`.
     * `:idle_ms` - the time without a call or cast after which an entity is passivated, or
       `:infinity`. Defaults to 120,000.
     * `:expire_ms` - the time without a change after which a state is deleted, unless it has an

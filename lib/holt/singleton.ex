@@ -47,6 +47,8 @@ defmodule Holt.Singleton do
 
     * `:child` - the child specification. Required.
     * `:store` - a store that grants leases, such as `{Holt.Store.Postgres, repo: Repo}`.
+    * `:store_check` - `false` lets this node take the lease although its database differs from its
+      peers', for a deliberate move. Defaults to `true`.
     * `:lease_ms` - the length of the lease. Defaults to 15,000. If it cannot be renewed, the child
       is asked to stop after 70% of this time, and killed after 90%.
     * `:poll_ms` - how often the other nodes try to take the lease. Defaults to 1,000.

@@ -12,6 +12,8 @@ defmodule Holt.Store do
   time limit. An exception counts as `{:error, reason}`. The entities of a node run only a few
   operations at once, as set by `:store_concurrency`.
 
+  With the callbacks of `Holt.Store.Check`, holt refuses a node whose rows differ from its peers'.
+
   If a write fails because of the row's own data, return `{:error, {:invalid_row, detail}}` or
   PostgreSQL's error. That ends a call's `retry` and drops an ordinary cast. After any other error
   those are repeated, but casts only for five minutes if it is `:rejected` and the checks pass.

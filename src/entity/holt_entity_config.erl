@@ -4,13 +4,16 @@
 -module(holt_entity_config).
 
 -export([parse/2, publish/1, find/1, current/1, version/1, kind/1, renamed/2]).
--export([is_entity/1, has_deadlines/1]).
+-export([is_entity/1, has_deadlines/1, hosted/0]).
 
 -export_type([config/0]).
 
 -type config() :: #{
     name := module(),
     store := holt_entity_store:store(),
+    %% No option has named a store.
+    has_default_store := boolean(),
+    store_check := boolean(),
     idle_ms := timeout(),
     expire_ms := timeout(),
     sandbox := boolean(),
@@ -56,6 +59,7 @@ table() ->
     [
         %% holt_entity_store:open/2 checks it.
         {store, holt_store_map, any},
+        {store_check, true, boolean},
         {stored_as, default, fun is_stored_as/1, "a UTF-8 binary of 1 to 255 bytes"},
         {idle_ms, 120000, {integer_or_infinity, 1, 16#ffffffff},
             "milliseconds from 1 on or infinity"},
@@ -84,7 +88,8 @@ table() ->
 parse(Module, Options) ->
     try
         _ = is_entity(Module) orelse throw({?MODULE, not_an_entity}),
-        All = ok(holt_options:merge(Options, holt_validator:defaults(table()))),
+        Chosen = ok(holt_options:merge(Options, entity_defaults())),
+        All = maps:merge(holt_validator:defaults(table()), Chosen),
         Names = (maps:with(?OF_MEMBERS ++ ?OF_PLACEMENT, All))#{name => Module},
         {Version, VersionFun} = version_option(map_get(version, All)),
         Given = maps:without(?OF_MEMBERS ++ ?OF_PLACEMENT, All#{version := Version}),
@@ -98,6 +103,7 @@ parse(Module, Options) ->
         {ok, Own#{
             name => Module,
             names => Names,
+            has_default_store => not is_map_key(store, Chosen),
             version_fun => VersionFun,
             context := ok(holt_entity_carrier:parse(map_get(context, Own))),
             incarnation => erlang:phash2({node(), os:system_time()}, 1 bsl 32),
@@ -117,6 +123,22 @@ parse(Module, Options) ->
         }}
     catch
         throw:{?MODULE, Cause} -> {error, Cause}
+    end.
+
+%% Types with one `stored_as' would overwrite each other's states.
+-spec entity_defaults() -> map().
+entity_defaults() ->
+    Setting = application:get_env(holt, entity_defaults, []),
+    Own = maps:keys(holt_validator:defaults(table())) -- [stored_as, version],
+    Expected = "options of entity types, other than stored_as and version",
+    case holt_options:merge(Setting, #{}) of
+        {ok, Defaults} ->
+            case maps:to_list(maps:without(Own ++ ?OF_MEMBERS ++ ?OF_PLACEMENT, Defaults)) of
+                [] -> Defaults;
+                Wrong -> throw({?MODULE, {bad_option, entity_defaults, Wrong, Expected}})
+            end;
+        {error, _} ->
+            throw({?MODULE, {bad_option, entity_defaults, Setting, Expected}})
     end.
 
 -spec check_index(module(), holt_entity_store:store()) -> ok.
@@ -197,6 +219,16 @@ publish(#{name := Name, kind := Kind} = Config) ->
 -spec find(module() | term()) -> config() | {invalid, no_instance}.
 find(Name) ->
     persistent_term:get({?MODULE, Name}, {invalid, no_instance}).
+
+%% @doc Returns the types whose host runs on this node.
+-spec hosted() -> [config()].
+hosted() ->
+    [
+        Config
+     || {Name, _OrphanMs} <- holt_nif:instances(),
+        #{host := Host} = Config <- [find(Name)],
+        is_pid(whereis(Host))
+    ].
 
 %% @doc Like {@link find/1}, but with the version that the type's code has now.
 -spec current(module()) -> config().

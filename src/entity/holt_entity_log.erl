@@ -7,7 +7,8 @@
 
 -export([event/5, notice/3, failed/3, dropped/4, dropped_in_stop/3, no_alarms/2, cast_failed/4]).
 -export([alarm_failed/5, context_failed/4]).
--export([status/2, not_synchronized/2, killed/3, shared_table/1]).
+-export([status/2, not_synchronized/2, killed/3, shared_table/1, store_checked/1]).
+-export([store_forgotten/2]).
 
 -define(ALARM_TIMES, "whole milliseconds below 2^62, {at, UnixMs}, {at, DateTime} or cancel").
 
@@ -211,6 +212,34 @@ status(#{name := Name, store := Store}, Status) ->
         _ ->
             ok
     end.
+
+-spec store_checked(holt_entity_config:config()) -> ok.
+store_checked(#{name := Name, host := Host}) ->
+    case holt_store_check:verdict(Host) of
+        {Verdict, Reason} when Verdict =:= unfit; Verdict =:= refused ->
+            ?LOG_ERROR(
+                "holt: entity type ~ts has failed its store check, so this node is not ready: ~ts",
+                [holt_error:name(Name), holt_entity_store:explain(Reason)],
+                holt_log:meta(Name, #{reason => Reason})
+            );
+        _NoEvidence ->
+            ok
+    end.
+
+-spec store_forgotten(module(), WithDatabase :: module()) -> ok.
+store_forgotten(Name, Other) ->
+    Map =
+        case erlang:module_loaded('Elixir.Kernel') of
+            true -> "Holt.Store.Map";
+            false -> "holt_store_map"
+        end,
+    ?LOG_WARNING(
+        "holt: entity type ~ts keeps its states only in memory, and loses them when all nodes "
+        "stop, while ~ts has a database; give it the option store, or put that in the setting "
+        "entity_defaults; if memory is intended, name ~s as its store",
+        [holt_error:name(Name), holt_error:name(Other), Map],
+        holt_log:meta(Name, #{})
+    ).
 
 -spec not_synchronized(holt_entity_config:config(), Reason :: term()) -> ok.
 not_synchronized(#{name := Name}, Reason) ->

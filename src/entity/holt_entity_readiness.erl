@@ -11,32 +11,29 @@
 -type config() :: holt_entity_config:config().
 
 %% @doc Returns the types that were never able to write, or have lost that while others have not,
-%% and those whose table lacks its migration.
+%% and those that have not passed {@link holt_store_check}.
 -spec reasons() -> [holt_cluster:not_ready()].
 reasons() ->
-    Configs = [
-        Config
-     || {Name, _OrphanMs} <- holt_nif:instances(),
-        #{} = Config <- [holt_entity_config:find(Name)],
-        is_pid(whereis(map_get(host, Config)))
-    ],
     Deadline = holt_deadline:new(?CHECK_MS),
-    lists:flatmap(fun(Config) -> reasons(Config, Deadline) end, Configs).
+    lists:flatmap(fun(Config) -> reasons(Config, Deadline) end, holt_entity_config:hosted()).
 
 -spec reasons(config(), holt_deadline:deadline()) -> [holt_cluster:not_ready()].
-reasons(#{name := Type, supervisor := Sup, store := Store} = Config, Deadline) ->
+reasons(#{name := Type, supervisor := Sup, host := Host, store := Store} = Config, Deadline) ->
     Try = fun() ->
-        case {holt_attributes:status_of(Sup, node()), holt_store_evidence:last(Store)} of
-            {able, _} -> holt_entity_table_check:reasons(Config, Deadline);
-            {_, {error, Reason}} -> [{no_store, Type, Reason}];
+        Status = holt_attributes:status_of(Sup, node()),
+        case {Status, holt_store_check:verdict(Host), holt_store_evidence:last(Store)} of
+            {_, {_Verdict, Reason}, _} -> [{no_store, Type, Reason}];
+            {able, passed, _} -> [];
+            {_, _, {error, Reason}} -> [{no_store, Type, Reason}];
             _AboutToChange -> again
         end
     end,
     holt_deadline:poll(Try, Deadline, [{no_store, Type, why_late(Config)}]).
 
 -spec why_late(config()) -> not_checked | not_synchronized.
-why_late(#{store := Store} = Config) ->
-    case holt_store_monitor:is_needed(Config) andalso holt_store_evidence:last(Store) =:= none of
+why_late(#{store := Store, host := Host} = Config) ->
+    IsNew = holt_store_monitor:is_needed(Config) andalso holt_store_evidence:last(Store) =:= none,
+    case IsNew orelse holt_store_check:verdict(Host) =:= pending of
         true -> not_checked;
         false -> not_synchronized
     end.

@@ -26,8 +26,22 @@ init(Config) ->
     ok = holt_entity_lru:new(Config),
     ok = holt_entity_stuck:clear(map_get(name, Config)),
     ok = holt_entity_gate:new_table(Config),
+    _ = holt_options:is_hosting() andalso warn_of_forgotten_stores(Config),
     Children = children(holt_options:is_hosting(), Config),
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.
+
+%% Either of the two types may start first.
+-spec warn_of_forgotten_stores(holt_entity_config:config()) -> ok.
+warn_of_forgotten_stores(Starting) ->
+    All = [Starting | holt_entity_config:hosted()],
+    Durable = [Type || #{name := Type, store := Its} <- All, holt_entity_store:map(Its) =:= none],
+    _ = [
+        holt_entity_log:store_forgotten(Type, hd(Durable))
+     || Durable =/= [],
+        #{name := Type, has_default_store := true} <- All,
+        holt_node_facts:put_new({?MODULE, warned, Type}, true)
+    ],
+    ok.
 
 -spec children(IsHosting :: boolean(), holt_entity_config:config()) -> [supervisor:child_spec()].
 children(false, #{store := Store, names := Names} = Config) ->

@@ -16,7 +16,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([start_link/1, token/1]).
+-export([start_link/1, token/1, not_ready/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 %% How long a stopping node waits at least for the child's open calls and casts, and how long if its
@@ -30,6 +30,9 @@
 %% It is tried so often, at this interval.
 -define(TAKEOVER_TRIES, 6).
 -define(TAKEOVER_MS, 1000).
+
+%% A readiness check waits so long for the first checks of the stores.
+-define(CHECK_MS, 50).
 
 -record(data, {
     config :: holt_singleton_sup:config(),
@@ -73,12 +76,39 @@ token(#{lease := Table}) ->
         error:badarg -> error
     end.
 
+%% @doc Returns the singletons whose store check is under way or has found a fault.  A store that
+%% is down does not keep a node with only singletons from being ready.
+-spec not_ready() -> [holt_cluster:not_ready()].
+not_ready() ->
+    Deadline = holt_deadline:new(?CHECK_MS),
+    [
+        {no_store, Id, Reason}
+     || {Name, _OrphanMs} <- holt_nif:instances(),
+        {Id, Lease} <- [holt_node_facts:get({?MODULE, Name})],
+        Reason <- holt_deadline:poll(fun() -> faults(Lease) end, Deadline, [not_checked])
+    ].
+
+-spec faults(Lease :: atom()) -> [Reason :: term()] | again.
+faults(Lease) ->
+    case holt_store_check:verdict(Lease) of
+        pending -> again;
+        passed -> [];
+        {failed, _Reason} -> [];
+        {_UnfitOrRefused, Reason} -> [Reason]
+    end.
+
 %% @private
 -spec init(holt_singleton_sup:config()) -> {ok, #data{}}.
 init(#{lease := Table} = Config) ->
     _ = process_flag(trap_exit, true),
     Table = ets:new(Table, [named_table, {read_concurrency, true}]),
+    ok = subscribe(Config),
     {ok, tick(#data{config = Config})}.
+
+-spec subscribe(holt_singleton_sup:config()) -> ok.
+subscribe(#{id := Id, name := Registry, lease := Name} = Config) ->
+    ok = holt_node_facts:put({?MODULE, Registry}, {Id, Name}),
+    holt_store_check:subscribe(Name, Config).
 
 %% @private
 %% Tools walk the supervision tree through this process.
@@ -185,7 +215,29 @@ handle({started, Guard, Pid}, #data{guard = Guard, backoff = Backoff} = Data) ->
 handle({'EXIT', Guard, Reason}, #data{guard = Guard, backoff = Backoff} = Data) ->
     Next = holt_singleton_backoff:ended(holt_deadline:now_ms(), Backoff),
     ended(Reason, Data#data{guard = none, child = none, backoff = Next});
+handle(holt_store_check, Data) ->
+    store_checked(verdict(Data), Data);
+handle({holt_store_check, _Monitor, process, _, _Reason}, #data{config = Config} = Data) ->
+    ok = subscribe(Config),
+    Data;
 handle(_Message, Data) ->
+    Data.
+
+-spec verdict(#data{}) -> holt_store_lineage:verdict().
+verdict(#data{config = #{lease := Name}}) ->
+    holt_store_check:verdict(Name).
+
+%% A node that was alone has taken the lease in its own database, beside the cluster's holder.
+-spec store_checked(holt_store_lineage:verdict(), #data{}) -> #data{}.
+store_checked(passed, #data{token = none} = Data) ->
+    wake(Data);
+store_checked({refused, Why}, #data{token = Token} = Data) when Token =/= none ->
+    lose(holt_entity_store:explain(Why), Data);
+store_checked({failed, Why}, Data) ->
+    note(Why, Data);
+store_checked({_UnfitOrRefused, Why}, Data) ->
+    note(Why, Data#data{is_failing = false});
+store_checked(_PendingOrHolding, Data) ->
     Data.
 
 %% If the child is not to be restarted, this node keeps the lease, so that no other one starts it.
@@ -257,7 +309,7 @@ tick(Data) ->
 -spec compete(#data{}) -> #data{}.
 compete(#data{tries = Tries, config = Config} = Data) ->
     #{name := Registry, key := Key, lease_ms := LeaseMs, poll_ms := PollMs} = Config,
-    case Tries =:= 0 orelse holt_roll:is_excluded(Registry) of
+    case Tries =:= 0 orelse holt_roll:is_excluded(Registry) orelse verdict(Data) =/= passed of
         true -> start_timer(tick, holt_deadline:new(PollMs), Data);
         false -> request(acquire, [Key, LeaseMs], Data)
     end.
@@ -284,10 +336,10 @@ await_turn(renew, _Store) -> ok.
 -spec answered(acquire | renew, term(), SentMs :: integer(), #data{}) -> #data{}.
 answered(acquire, {ok, Token, _}, SentMs, #data{config = #{lease_ms := Ms} = Config} = Data) ->
     Holding = extend(SentMs, Data#data{token = Token}),
-    %% This node may have been paused since the store answered.
-    case holt_deadline:left(SentMs + Ms div 2) of
-        0 -> stand_by(Holding);
-        _ -> watch_start(Holding#data{guard = holt_singleton_guard:start_link(Config, Token)})
+    %% This node may have been paused since the store answered, or refused since it asked.
+    case holt_deadline:left(SentMs + Ms div 2) > 0 andalso verdict(Data) =:= passed of
+        false -> stand_by(Holding);
+        true -> watch_start(Holding#data{guard = holt_singleton_guard:start_link(Config, Token)})
     end;
 answered(acquire, {error, Why}, SentMs, #data{is_woken = true} = Data) ->
     start_timer(tick, SentMs, note(Why, Data));
@@ -330,7 +382,7 @@ extend(SentMs, #data{config = #{lease := Table, lease_ms := Ms}, token = Token} 
     Timed = start_timer(kill, At(90), start_timer(stop, At(70), start_timer(tick, At(20), Data))),
     Timed#data{is_failing = false}.
 
--spec lose(Why :: string(), #data{}) -> #data{}.
+-spec lose(Why :: unicode:chardata(), #data{}) -> #data{}.
 lose(_Why, #data{is_ending = true} = Data) ->
     Data;
 lose(Why, #data{config = #{id := Id}, guard = Guard} = Data) ->

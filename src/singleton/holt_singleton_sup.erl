@@ -21,6 +21,7 @@
     name := atom(),
     options := map(),
     store := holt_entity_store:store() | none,
+    store_check := boolean(),
     lease_ms := pos_integer(),
     poll_ms := pos_integer(),
     %% The name of the lease process and of its table.
@@ -34,6 +35,7 @@
     distribution, attributes, takeover_ms, max_restarts, max_seconds, backoff, quarantine_ms
 ]).
 -define(OF_LEASES, [
+    {store_check, true, boolean},
     {poll_ms, 1000, {integer, 1, 16#ffffffff}, "milliseconds from 1 on"},
     {lease_ms, 15000, {integer, 100, 16#7fffffff}, "milliseconds from 100 on"}
 ]).
@@ -76,8 +78,9 @@ base_name(_Id, Key) -> binary_to_atom(binary:encode_hex(erlang:md5(Key))).
 
 -spec mode(map(), atom(), map()) -> map().
 mode(#{store := Store} = Options, Base, Config) ->
-    _ = ok(holt_validator:only([store, lease_ms, poll_ms | ?OF_MEMBERS], Options)),
-    #{lease_ms := Ms, poll_ms := PollMs} = maps:merge(Config, Options),
+    _ = ok(holt_validator:only([store, store_check, lease_ms, poll_ms | ?OF_MEMBERS], Options)),
+    #{lease_ms := Ms, poll_ms := PollMs, store_check := Check} = maps:merge(Config, Options),
+    _ = ok(holt_validator:check(store_check, Check, ?OF_LEASES)),
     _ = ok(holt_validator:check(poll_ms, PollMs, ?OF_LEASES)),
     _ = ok(holt_validator:check(lease_ms, Ms, ?OF_LEASES)),
     Name = holt_atom:derive("", Base, ".lease"),
@@ -85,7 +88,10 @@ mode(#{store := Store} = Options, Base, Config) ->
     _ = ok(holt_options:parse(Registry)),
     Context = #{use => lease, name => Name, kind => <<"$singleton">>, timeout => Ms div 3},
     Opened = ok(holt_entity_store:open(Store, Context)),
-    #{name => Name, options => Registry, store => Opened, lease_ms => Ms, poll_ms => PollMs};
+    OfLease = #{lease_ms => Ms, poll_ms => PollMs, store_check => Check},
+    OfLease#{name => Name, options => Registry, store => Opened};
+mode(#{store_check := _}, _Base, _Config) ->
+    refuse({bad_option, store, undefined, "given with store_check"});
 mode(Options, _Base, _Config) when is_map_key(lease_ms, Options); is_map_key(poll_ms, Options) ->
     refuse({bad_option, store, undefined, "given with lease_ms and poll_ms"});
 mode(Options, Base, #{id := Id, child := Child}) ->

@@ -17,9 +17,10 @@
 -export([map/1, is_complete/1]).
 -export([call/3, call_repeatedly/3, check/3, claim/1, await_late_writes/2, release/1]).
 -export([offers_index/1, select/2, count/2, count_range/2, index/3]).
--export([explain/1]).
+-export([survey/1, check_policy/1, describe/1, explain/1]).
 %% For the processes that the types of a store share
 -export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/2]).
+-export([checker/1]).
 
 -export_type([store/0, id/0, table/0, call/0, read/0, failure/0, result/0]).
 
@@ -47,6 +48,7 @@
     poller :: atom(),
     monitor :: atom(),
     leases :: atom(),
+    checker :: atom(),
     is_batching :: boolean(),
     concurrency = 1 :: pos_integer()
 }).
@@ -97,6 +99,7 @@ init(Module, Options, #{timeout := Ms} = Context) ->
                 poller = name(Module, ".poller.", Table),
                 monitor = name(Module, ".monitor.", Table),
                 leases = name(Module, ".leases.", Table),
+                checker = name(Module, ".check.", Table),
                 is_batching = erlang:function_exported(Module, batch, 3)
             }};
         {error, Cause} ->
@@ -130,6 +133,10 @@ with_concurrency(Concurrency, Store) ->
 
 %% @doc Returns the store as the entities of one test use it.  Two tests share no statement.
 -spec with_owner(pid() | none, store()) -> store().
+with_owner(Owner, #store{module = Module, handle = Handle} = Store) when
+    ?IS_POSTGRES(Module), is_pid(Owner)
+->
+    Store#store{owner = Owner, handle = Handle#{is_sandbox => true}};
 with_owner(Owner, Store) ->
     Store#store{owner = Owner}.
 
@@ -169,6 +176,15 @@ offers(Callbacks, #store{module = Module}) ->
 offers_index(#store{module = Module}) when ?IS_MAP(Module) -> ok;
 offers_index(Store) -> offers([{save, 6}, {select, 2}, {reindex, 2}, {list, 3}, {peek, 2}], Store).
 
+%% @doc Returns what the status shows of a store.  Its options may hold a password.
+-spec describe(store()) -> holt_cluster:store().
+describe(#store{module = Module}) when ?IS_MAP(Module) ->
+    map;
+describe(#store{module = Module, handle = #{table := Table}}) when ?IS_POSTGRES(Module) ->
+    {postgres, Table};
+describe(#store{module = Module}) ->
+    {custom, Module}.
+
 -spec is_postgres(store()) -> boolean().
 is_postgres(#store{module = Module}) ->
     ?IS_POSTGRES(Module).
@@ -203,8 +219,7 @@ replica_specs(Store) ->
 
 %% @doc Runs an operation at once, with the store's time limit.  Operations on the rows of entities
 %% go through {@link holt_writer} instead.
--spec call(store(), acquire | renew | due | list | peek | release, [term()]) ->
-    success() | {error, term()}.
+-spec call(store(), Callback :: atom(), [term()]) -> success() | {error, term()}.
 call(#store{ms = Ms} = Store, Function, Arguments) ->
     unclassified(attempt(Store, Function, Arguments, Ms)).
 
@@ -260,6 +275,18 @@ acquire_check_id(#store{module = Module, handle = Handle} = Store) ->
 -spec is_of_any_id(Reason :: term()) -> boolean().
 is_of_any_id(Reason) ->
     Reason =:= timeout orelse holt_postgres_error:denies_writes(Reason).
+
+%% @doc Returns what PostgreSQL's catalog says about the table.
+-spec survey(store()) -> {ok, holt_postgres_probe:survey()} | {error, term()}.
+survey(#store{module = Module} = Store) when ?IS_POSTGRES(Module) ->
+    call_helper(holt_postgres_probe, survey, [], Store);
+survey(_Store) ->
+    {ok, #{}}.
+
+%% @doc Runs {@link holt_postgres_probe:check_policy/1}.
+-spec check_policy(store()) -> ok | {error, term()}.
+check_policy(#store{module = Module} = Store) when ?IS_POSTGRES(Module) ->
+    call_helper(holt_postgres_probe, check_policy, [], Store).
 
 %% @doc Sends claims for the leases of one table, at once and only once.  Returns for each whether
 %% it was granted.
@@ -381,6 +408,17 @@ explain({table_needs_version_2, Table}) ->
         " Holt.Migration.up(version: 2) in an Ecto migration, or run the SQL",
         " of holt_store_postgres:schema(#{from => 1, version => 2})"
     ];
+explain({other_rows, Node}) ->
+    [
+        ["this node has another database or table than ", atom_to_list(Node), ", which did not"],
+        " find a row that this one had written; correct the address and restart this node, or for",
+        " a deliberate move set the option store_check to false"
+    ];
+explain({rows_hidden, Table}) ->
+    [
+        ["row-level security keeps this node's role from its rows in ", Table, "; give the role"],
+        " a policy for all commands, or disable row-level security on that table"
+    ];
 explain({sequence_behind, Table, Reason}) ->
     [
         ["the token sequence of ", Table, " is behind its rows, as after an import, and holt"],
@@ -457,6 +495,9 @@ monitor(#store{monitor = Name}) -> Name.
 
 -spec leases(store()) -> atom().
 leases(#store{leases = Name}) -> Name.
+
+-spec checker(store()) -> atom().
+checker(#store{checker = Name}) -> Name.
 
 -spec timeout(store()) -> pos_integer().
 timeout(#store{ms = Ms}) -> Ms.
@@ -575,6 +616,8 @@ checked(select, {ok, Rows} = Ok) when is_list(Rows) -> Ok;
 checked(reindex, {ok, Skipped} = Ok) when is_list(Skipped) -> Ok;
 checked(list, {ok, Rows} = Ok) when is_list(Rows) -> Ok;
 checked(peek, {ok, Data} = Ok) when is_binary(Data); Data =:= none -> Ok;
+checked(put_probe, {ok, Value} = Ok) when is_binary(Value) -> Ok;
+checked(delete_probe, ok) -> ok;
 checked(Function, ok) when Function =:= renew; Function =:= delete; Function =:= release -> ok;
 checked(Function, Other) -> {error, {bad_return, Function, Other}}.
 

@@ -18,6 +18,7 @@
 %% @doc Takes the results of one statement.
 -spec note(store(), holt_store:operation() | read, [holt_entity_store:result()]) -> ok.
 note(Store, Operation, Results) ->
+    _ = Operation =:= acquire andalso report_hidden_rows(Store, Results),
     case holt_node_facts:get({?MODULE, holt_entity_store:monitor(Store)}) of
         {Monitor, any, _Finding} ->
             ok = send_if(shows(ok, Operation, Results), Monitor, ok),
@@ -26,6 +27,14 @@ note(Store, Operation, Results) ->
             send_if(shows(Awaited, Operation, Results), Monitor, Awaited);
         _NotAwaited ->
             ok
+    end.
+
+%% holt_store_check then looks at the table again.
+-spec report_hidden_rows(store(), [holt_entity_store:result()]) -> ok.
+report_hidden_rows(Store, Results) ->
+    case [Table || {rejected, {rows_hidden, Table}} <- Results] of
+        [] -> ok;
+        [_ | _] -> gen_server:cast(holt_entity_store:checker(Store), doubt)
     end.
 
 -spec shows(ok | error, holt_store:operation() | read, [holt_entity_store:result()]) -> boolean().

@@ -46,7 +46,12 @@ init([]) ->
         start => {erlang, apply, []},
         restart => temporary,
         modules => [
-            holt_writer, holt_poller, holt_store_monitor, holt_entity_lease, holt_singleton_queue
+            holt_writer,
+            holt_poller,
+            holt_store_monitor,
+            holt_store_check,
+            holt_entity_lease,
+            holt_singleton_queue
         ]
     },
     {ok, {#{strategy => simple_one_for_one}, [Server]}}.

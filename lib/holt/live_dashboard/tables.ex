@@ -217,11 +217,11 @@ defmodule Holt.LiveDashboard.Tables do
     rows =
       for kind <- @kinds, %{kind: ^kind} = instance <- status.instances, not unused?(instance) do
         kind = text(:holt_overview_text.kind(kind), "text-nowrap")
-        row([code(name(instance)), kind, summary(instance), spread(instance)])
+        row([code(name(instance)), kind, summary(instance), spread(instance), store(instance)])
       end
 
     notes = if rows == [], do: ["None."], else: []
-    columns = ["Name", "Kind", "In the cluster", "Spread"]
+    columns = ["Name", "Kind", "In the cluster", "Spread", "Store"]
     table("instances", "Entity types, singletons and other instances", columns, rows, notes)
   end
 
@@ -241,6 +241,10 @@ defmodule Holt.LiveDashboard.Tables do
     words = [:holt_overview_text.summary(instance), if(stuck > 0, do: ", stuck #{stuck}", else: "")]
     text(words, if(well?, do: nil, else: "text-danger"))
   end
+
+  @spec store(:holt_cluster.instance_status()) :: [part()]
+  defp store(%{store: store}), do: text(:holt_overview_text.store(store), "text-nowrap")
+  defp store(_instance), do: []
 
   @spec spread(:holt_cluster.instance_status()) :: [part()]
   defp spread(instance) do

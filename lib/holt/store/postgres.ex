@@ -28,6 +28,7 @@ defmodule Holt.Store.Postgres do
   """
 
   @behaviour Holt.Store
+  @behaviour Holt.Store.Check
   @behaviour Holt.Store.Index
 
   @doc ~S"""
@@ -159,6 +160,12 @@ defmodule Holt.Store.Postgres do
 
   @impl true
   defdelegate batch(handle, operation, calls), to: :holt_store_postgres
+
+  @impl true
+  defdelegate put_probe(handle, key, value), to: :holt_store_postgres
+
+  @impl true
+  defdelegate delete_probe(handle, key), to: :holt_store_postgres
 
   @impl true
   defdelegate classify(handle, reason), to: :holt_store_postgres

@@ -31,6 +31,7 @@
     is_restarting := boolean(),
     members := [member()],
     totals := [{names | groups | keys, non_neg_integer()}],
+    store => holt_cluster:store(),
     %% Only with children.
     has_quorum => boolean(),
     counts => counts(),
@@ -134,7 +135,7 @@ simple_kind(Name) ->
 -spec try_read(Title :: term(), atom(), kind()) -> instance() | unreadable().
 try_read(Title, Name, Kind) ->
     try
-        with_singleton(read(Title, Name, Kind))
+        with_store(with_singleton(read(Title, Name, Kind)))
     catch
         _:Reason -> #{title => Title, kind => Kind, error => Reason}
     end.
@@ -155,6 +156,14 @@ read(Title, Name, Kind) ->
         HasQuorum when Kind =:= entity -> with_entities(with_children(Instance, HasQuorum));
         HasQuorum -> with_children(Instance, HasQuorum)
     end.
+
+-spec with_store(instance()) -> instance().
+with_store(#{kind := entity, title := Type} = Instance) ->
+    Instance#{store => holt_entity_store:describe(map_get(store, holt_entity_config:find(Type)))};
+with_store(#{kind := leased_singleton, title := Id} = Instance) ->
+    Instance#{store => holt_entity_store:describe(map_get(store, holt_singleton_sup:find(Id)))};
+with_store(Instance) ->
+    Instance.
 
 %% The record of a singleton names holt's start function instead of the user's.
 -spec with_singleton(instance()) -> instance().

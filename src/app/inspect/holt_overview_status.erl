@@ -66,7 +66,7 @@ instance(#{title := Title, kind := Kind, error := Reason}, _Answers) ->
         down => []
     };
 instance(#{title := Title, kind := Kind, members := Members} = Instance, Answers) ->
-    #{
+    (maps:with([store], Instance))#{
         name => Title,
         kind => Kind,
         state => instance_state(Instance),

@@ -5,7 +5,7 @@
 
 -export([format/1]).
 %% For the dashboard
--export([kind/1, summary/1, state/2, note/1, label/1, why/1, reason/1, show/2]).
+-export([kind/1, store/1, summary/1, state/2, note/1, label/1, why/1, reason/1, show/2]).
 
 %% The most characters of a child's id and of its reason.
 -define(LABEL_MAX, 60).
@@ -43,7 +43,13 @@ instance(#{members := Members} = Instance) ->
 
 -spec heading(instance()) -> text().
 heading(#{name := Name, kind := Kind} = Instance) ->
-    [show(Name, ?LABEL_MAX), " (", kind(Kind), "): ", summary(Instance), $\n].
+    Store = [["; stored in ", store(Its)] || #{store := Its} <- [Instance]],
+    [show(Name, ?LABEL_MAX), " (", kind(Kind), "): ", summary(Instance), Store, $\n].
+
+-spec store(holt_cluster:store()) -> text().
+store(map) -> "memory";
+store({postgres, Table}) -> ["PostgreSQL (", Table, ")"];
+store({custom, Module}) -> holt_error:name(Module).
 
 -spec kind(holt_cluster:kind()) -> string().
 kind(groups) -> "group scope";

@@ -7,7 +7,22 @@
 
 -spec explain([holt_cluster:not_ready()]) -> unicode:chardata().
 explain(Reasons) ->
-    lists:join("; ", lists:map(fun text/1, Reasons)).
+    lists:join("; ", texts(Reasons)).
+
+%% The types and singletons of one store fail together.
+-spec texts([holt_cluster:not_ready()]) -> [unicode:chardata()].
+texts([{no_store, _, Why} | _] = Reasons) ->
+    Alike = [Reason || {no_store, _, Its} = Reason <- Reasons, Its =:= Why],
+    [[users(Alike), holt_entity_store:explain(Why)] | texts(Reasons -- Alike)];
+texts([Reason | Others]) ->
+    [text(Reason) | texts(Others)];
+texts([]) ->
+    [].
+
+-spec users([holt_cluster:not_ready(), ...]) -> unicode:chardata().
+users([{no_store, Name, _Why} | Others]) ->
+    More = [io_lib:format(" (like ~b more)", [length(Others)]) || Others =/= []],
+    [holt_error:show(Name, 10), More, " cannot use its store: "].
 
 -spec text(holt_cluster:not_ready() | term()) -> unicode:chardata().
 text(holt_not_running) ->
@@ -35,8 +50,6 @@ text({admitting_voter, Name}) ->
 text({not_synchronized, Name, Nodes}) ->
     Names = lists:join(", ", lists:map(fun atom_to_list/1, Nodes)),
     [holt_log:instance(Name), " is not synchronized with ", Names];
-text({no_store, Type, Reason}) ->
-    [holt_log:instance(Type), " cannot use its store: ", holt_entity_store:explain(Reason)];
 text({too_few_members, Found, Count}) ->
     io_lib:format("~b of the ~b required members are present and synchronized", [Found, Count]);
 text(OfLaterRelease) ->

@@ -76,8 +76,12 @@ reasons(Options) ->
         {_, undefined, _} -> [holt_not_running];
         %% The applications that have yet to start may have more instances.
         {{starting, Progress}, _, _} when Progress =/= started -> [starting];
-        _ -> reasons_of_running(Options) ++ holt_entity_readiness:reasons()
+        _ -> reasons_of_running(Options) ++ of_stores()
     end.
+
+-spec of_stores() -> [reason()].
+of_stores() ->
+    holt_entity_readiness:reasons() ++ holt_singleton_lease:not_ready().
 
 -spec reasons_of_running(options()) -> [reason()].
 reasons_of_running(#{members := Count} = Options) ->

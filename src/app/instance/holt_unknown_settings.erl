@@ -18,6 +18,7 @@ known() ->
         default,
         discovery,
         drain_on_sigterm,
+        entity_defaults,
         gossip,
         hosting,
         message_loss,

@@ -11,6 +11,9 @@
 %%   withheld   it lacks the store while another member has it, so its weight is 0
 %% '''
 %%
+%% A database counts only once it has passed {@link holt_store_check}.  A member with other rows
+%% than the cluster's is withheld even if it is the last.
+%%
 %% Entities start only while the <em>gate</em> is open, and it opens for one view of the members.
 %% After each change the host first synchronizes with its peers ({@link holt_entity_sync}).  Two
 %% members that are first for an id, each in its own view, therefore do not both start it: the later
@@ -44,6 +47,7 @@
     has_quorum := boolean(),
     %% A local map has yet to get the entries of its peers.
     is_restoring := boolean(),
+    rows := holt_store_lineage:verdict(),
     own := member(),
     %% The weight that the user has set, which a drain does not change.
     given_weight := non_neg_integer(),
@@ -186,7 +190,8 @@ takes_entities(#{weight := Weight}) ->
 
 -spec note_lack(NowMs :: integer(), hosting()) -> hosting().
 note_lack(Now, #hosting{has_database = HasDatabase, lacks_since = Since} = Hosting) ->
-    case HasDatabase andalso Hosting#hosting.join =:= done of
+    #{rows := Rows} = Hosting#hosting.view,
+    case HasDatabase andalso Rows =:= passed andalso Hosting#hosting.join =:= done of
         true -> Hosting#hosting{lacks_since = none};
         false when Since =:= none -> Hosting#hosting{lacks_since = Now, is_new = true};
         false -> Hosting#hosting{is_new = true}
@@ -195,6 +200,8 @@ note_lack(Now, #hosting{has_database = HasDatabase, lacks_since = Since} = Hosti
 -spec status(NowMs :: integer(), hosting()) -> holt_attributes:status().
 status(_Now, #hosting{lacks_since = none}) ->
     able;
+status(_Now, #hosting{view = #{rows := {refused, _}}}) ->
+    withheld;
 status(Now, #hosting{lacks_since = Since} = Hosting) ->
     case Now - Since >= ?GRACE_MS andalso has_able_peer(Hosting) of
         true -> withheld;
@@ -288,6 +295,8 @@ evict(#hosting{view = Former, eviction = Last}, #hosting{view = View} = Hosting)
 %% The last member keeps its entities when it is drained.
 -spec eviction(view()) -> eviction().
 eviction(#{has_quorum := false}) ->
+    at_once;
+eviction(#{rows := {refused, _}}) ->
     at_once;
 eviction(#{own := #{weight := Weight}, peers := Peers}) ->
     case Weight =:= 0 andalso lists:any(fun takes_entities/1, Peers) of

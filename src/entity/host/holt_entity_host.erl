@@ -60,6 +60,7 @@ init(Config) ->
     _ = process_flag(message_queue_data, off_heap),
     ok = holt_entity_gate:set(pending, Config),
     ok = holt_entity_code:load(),
+    ok = holt_store_check:subscribe(map_get(host, Config), Config),
     IsMonitored = holt_store_monitor:is_needed(Config),
     _ = IsMonitored andalso holt_store_monitor:subscribe(Config),
     Data = #data{
@@ -95,6 +96,13 @@ handle_cast(_Message, Data) ->
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
 handle_info(members, Data) ->
     {noreply, look(Data)};
+handle_info(holt_store_check, #data{config = Config} = Data) ->
+    Next = look(Data),
+    ok = holt_entity_log:store_checked(Config),
+    {noreply, Next};
+handle_info({holt_store_check, _Monitor, process, _, _Reason}, #data{config = Config} = Data) ->
+    ok = holt_store_check:subscribe(map_get(host, Config), Config),
+    {noreply, Data};
 %% A restart of the holt application ends the claims for the lease too.
 handle_info({holt_store_monitor, _Monitor, process, _, _Reason}, #data{config = Config} = Data) ->
     ok = holt_store_monitor:subscribe(Config),
@@ -138,6 +146,7 @@ view(#{name := Type, supervisor := Sup, store := Store} = Config) ->
         incarnation => element(1, holt_nif:version(Type)),
         has_quorum => HasQuorum =:= true,
         is_restoring => is_restoring(Store),
+        rows => holt_store_check:verdict(map_get(host, Config)),
         own => maps:get({Sup, node()}, Members, #{weight => 0, status => none}),
         given_weight => holt_attributes:given_weight(Sup),
         peers => maps:values(maps:remove({Sup, node()}, Members)),

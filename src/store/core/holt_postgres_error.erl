@@ -19,6 +19,8 @@ classify(locked) ->
     transient;
 classify({Why, _Table}) when Why =:= missing_table; Why =:= table_needs_version_2 ->
     rejected;
+classify({rows_hidden, _Table}) ->
+    rejected;
 classify({holt_in_doubt, _Token, _Reason}) ->
     unknown;
 %% The pool of Ecto or pgo has dropped the request before it had a connection.

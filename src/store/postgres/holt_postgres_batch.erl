@@ -40,11 +40,23 @@ run(Handle, delete, Calls) -> delete(Handle, Calls).
 %% The copy that was about to fill it is fenced either way.
 -spec acquire(handle(), [call()]) -> [acquired()].
 acquire(#{placeholder := Blank} = Handle, Calls) ->
-    Found = find(Handle, acquire, [[Key] || [Key, none] <- Calls]),
+    Found = unless_hidden(Handle, find(Handle, acquire, [[Key] || [Key, none] <- Calls])),
     Placeholders = [[Key, Token] || {Key, [Token, Data]} <- maps:to_list(Found), Data =:= Blank],
     Removed = maps:map(fun(_Key, Row) -> removed(Row) end, find(Handle, delete, Placeholders)),
     Results = maps:merge(Found, Removed),
     [acquired(map_get(Key, Results)) || [Key, none] <- Calls].
+
+%% Row-level security can be turned on at any time, and a hidden row looks like a missing one.  The
+%% test of the policy may end in an error, which would abort the transaction of a sandbox.
+-spec unless_hidden(handle(), Found) -> Found when Found :: #{key() => found()}.
+unless_hidden(Handle, #{{<<>>, <<>>} := _} = Found) when not is_map_key(is_sandbox, Handle) ->
+    Missing = [Key || {Key, missing} <- maps:to_list(Found)],
+    Check = fun(Kind, AnyKey) -> holt_postgres_probe:check_policy(Handle, Kind, AnyKey) end,
+    ByKind = maps:map(Check, maps:from_list(Missing)),
+    Failed = [{Key, Its} || {Kind, _} = Key <- Missing, Its <- [map_get(Kind, ByKind)], Its =/= ok],
+    maps:merge(Found, maps:from_list(Failed));
+unless_hidden(_Handle, Found) ->
+    Found.
 
 %% A first save of the placeholder itself needs no update.  Rows without an index have a statement
 %% of their own, which also works on version 1 of the table.

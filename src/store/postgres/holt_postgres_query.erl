@@ -12,6 +12,7 @@
     %% Whether that function may send a statement more than once.
     resends := boolean(),
     facts := holt_postgres_facts:facts(),
+    is_sandbox => true,
     kind := binary(),
     placeholder := binary(),
     placeholder_due := fun((NowMs :: integer()) -> non_neg_integer()),

@@ -125,6 +125,7 @@ grown(New, Old) ->
     [New, " / (", New, " > ", Old, ")::int"].
 
 %% `acquire' leaves out the keys without a row, and returns the token 0 for a row that is locked.
+%% Under row-level security it adds a row with the empty kind and key.
 -spec for_many(atom(), size(), Table :: binary()) -> iodata().
 for_many(acquire, Size, Table) ->
     [
@@ -134,7 +135,8 @@ for_many(acquire, Size, Table) ->
         " RETURNING stored.kind, stored.key, stored.token, stored.data)",
         [" SELECT kind, key, coalesce(", grown("taken.token", "seen.token"), ", 0),"],
         [" coalesce(taken.data, '') FROM (", tokens(Table), ") AS seen"],
-        " LEFT JOIN taken USING (kind, key)"
+        " LEFT JOIN taken USING (kind, key)",
+        [" UNION ALL SELECT '', '', 0, '' WHERE row_security_active('", Table, "'::regclass)"]
     ];
 %% An insert waits for another one of the same key.  The order keeps two nodes from a deadlock.
 for_many(insert, Size, Table) ->

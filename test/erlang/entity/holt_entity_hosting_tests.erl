@@ -272,6 +272,7 @@ view(Name, Members, GivenWeight) ->
         incarnation => 1,
         has_quorum => true,
         is_restoring => false,
+        rows => passed,
         own => map_get(Name, Members),
         given_weight => GivenWeight,
         peers => maps:values(maps:remove(Name, Members)),

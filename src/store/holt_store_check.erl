@@ -1,0 +1,326 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Checks that a table can serve the entity types and singletons of this node, and has the rows
+%% of their cluster.  It carries out what {@link holt_store_lineage} decides, for all of them at
+%% once, and stops with its last subscriber.
+%%
+%% The server blocks while it works, so a peer's announcement is handled after any answer that it
+%% outdates.  Its results are in {@link holt_node_facts}, so no reader waits for it.
+-module(holt_store_check).
+
+-behaviour(gen_server).
+
+-export([subscribe/2, verdict/1, await_first/1, await/2]).
+%% For holt_store_probe, and for other nodes
+-export([lineage/2, store/1, announced/2]).
+-export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
+
+-export_type([subject/0, config/0]).
+
+-define(NO_SERVER_MS, 100).
+-define(AWAIT_MS, 10000).
+
+%% The registered name of a type's host or of a singleton's lease process, the same on every node.
+-type subject() :: atom().
+%% `name' is the instance whose members are compared.
+-type config() :: #{
+    name := atom(),
+    store := holt_entity_store:store(),
+    store_check := boolean(),
+    index => boolean(),
+    sandbox => boolean(),
+    atom() => term()
+}.
+
+-record(subscriber, {
+    subject :: subject(),
+    config :: config(),
+    state :: holt_store_lineage:state(),
+    retry_at = infinity :: integer() | infinity
+}).
+
+-record(data, {
+    %% The subjects found one lineage, so the same group of nodes is the older for all of them.
+    first :: holt_store_lineage:lineage(),
+    subscribers = #{} :: #{pid() => #subscriber{}}
+}).
+
+%% @doc Subscribes the calling process, which gets the message `holt_store_check' for each new
+%% verdict.  It has to subscribe again after `{holt_store_check, _, process, _, _}'.
+-spec subscribe(subject(), config()) -> ok.
+subscribe(_Subject, #{sandbox := true}) ->
+    ok;
+subscribe(Subject, #{store := Store} = Config) ->
+    case holt_entity_store:offers([{put_probe, 3}, {delete_probe, 2}], Store) of
+        ok -> join(Subject, maps:with([name, store, store_check, index], Config));
+        {invalid, _} -> ok
+    end.
+
+-spec join(subject(), config()) -> ok.
+join(Subject, #{store := Store} = Config) ->
+    State = holt_store_lineage:new({0, node()}),
+    Pending = #subscriber{subject = Subject, config = Config, state = State},
+    ok = holt_node_facts:put({?MODULE, self()}, Pending),
+    try holt_writer_sup:find(?MODULE, holt_entity_store:checker(Store)) of
+        Server ->
+            _ = monitor(process, Server, [{tag, ?MODULE}]),
+            gen_server:cast(Server, {subscribe, self(), Pending})
+    catch
+        exit:Reason ->
+            _ = erlang:send_after(?NO_SERVER_MS, self(), {?MODULE, none, process, none, Reason}),
+            ok
+    end.
+
+-spec find(subject()) -> #subscriber{} | none.
+find(Subject) ->
+    holt_node_facts:get({?MODULE, whereis(Subject)}).
+
+%% @doc A subject that is not checked has passed.
+-spec verdict(subject()) -> holt_store_lineage:verdict().
+verdict(Subject) ->
+    case find(Subject) of
+        #subscriber{state = State} -> holt_store_lineage:verdict(State);
+        none -> passed
+    end.
+
+%% @doc Like {@link verdict/1}, but waits while the first check is under way.
+-spec await_first(subject()) -> holt_store_lineage:verdict().
+await_first(Subject) ->
+    Try = fun() ->
+        case verdict(Subject) of
+            pending -> again;
+            Verdict -> Verdict
+        end
+    end,
+    holt_wait:until([{?MODULE, Subject}], Try, holt_deadline:new(?AWAIT_MS), pending).
+
+%% @doc Waits until the verdict of a subject that has passed takes these members into account.  It
+%% may have passed alone, before its node connected.
+-spec await(subject(), Members :: [node()]) -> ok.
+await(Subject, Nodes) ->
+    Try = fun() ->
+        case find(Subject) of
+            #subscriber{config = #{store_check := true}} = Found -> has_met(Nodes, Found);
+            _NotCompared -> ok
+        end
+    end,
+    holt_wait:until([{?MODULE, Subject}], Try, holt_deadline:new(?AWAIT_MS), ok).
+
+%% The server knows of each new connection, but not of a change of the member list.
+-spec has_met([node()], #subscriber{}) -> ok | again.
+has_met(Nodes, #subscriber{state = State} = Subscriber) ->
+    Unmet = Nodes -- holt_store_lineage:met(State),
+    IsAwaited = fun(Node) -> lists:member(Node, peers(Subscriber)) end,
+    case holt_store_lineage:verdict(State) =:= passed andalso lists:any(IsAwaited, Unmet) of
+        true ->
+            ok = cast(Subscriber, work),
+            again;
+        false ->
+            ok
+    end.
+
+%% @doc Returns what to answer a peer.  One that is no member has to ask again, since the member
+%% list may change.
+-spec lineage(subject(), Asker :: node()) -> holt_store_lineage:lineage() | none | silent.
+lineage(Subject, Asker) ->
+    case find(Subject) of
+        #subscriber{config = #{store_check := true}, state = State} = Found ->
+            case lists:member(Asker, peers(Found)) of
+                true -> holt_store_lineage:lineage(State);
+                false -> silent
+            end;
+        _NotCompared ->
+            none
+    end.
+
+-spec store(subject()) -> {ok, holt_entity_store:store()} | error.
+store(Subject) ->
+    case find(Subject) of
+        #subscriber{config = #{store := Store}} -> {ok, Store};
+        none -> error
+    end.
+
+%% @doc Takes the new lineages of a peer.  One that it has taken over from this node changes
+%% nothing here.
+-spec announced(node(), [{subject(), holt_store_lineage:lineage() | none}]) -> ok.
+announced(Node, Lineages) ->
+    _ = [
+        cast(Found, {forget, whereis(Subject), Node})
+     || {Subject, Lineage} <- Lineages,
+        #subscriber{state = State} = Found <- [find(Subject)],
+        Lineage =/= holt_store_lineage:lineage(State)
+    ],
+    ok.
+
+-spec cast(#subscriber{}, Message :: term()) -> ok.
+cast(#subscriber{config = #{store := Store}}, Message) ->
+    gen_server:cast(holt_entity_store:checker(Store), Message).
+
+%% A new node must not pass before its instance has met the members, so this goes by connections.
+-spec peers(#subscriber{}) -> [node()].
+peers(#subscriber{config = #{store_check := false}}) ->
+    [];
+peers(#subscriber{config = #{name := Instance}}) ->
+    [
+        Node
+     || {ok, Members} <- [holt_members:load(Instance)],
+        not holt_members:is_out(Members),
+        Node <- nodes(),
+        holt_members:on_node(Node, Members) =/= []
+    ].
+
+%%--------------------------------------------------------------------
+%% The server
+
+-spec start_link(Name :: atom()) -> gen_server:start_ret().
+start_link(Name) ->
+    gen_server:start_link({local, Name}, ?MODULE, [], []).
+
+%% @private
+-spec init([]) -> {ok, #data{}}.
+init([]) ->
+    ok = net_kernel:monitor_nodes(true),
+    {ok, #data{first = {os:system_time(millisecond), make_ref()}}}.
+
+%% @private
+-spec handle_call(term(), gen_server:from(), #data{}) -> {reply, {error, unsupported}, #data{}, 0}.
+handle_call(_Request, _From, Data) ->
+    {reply, {error, unsupported}, Data, 0}.
+
+%% @private
+-spec handle_cast(term(), #data{}) -> {noreply, #data{}, 0}.
+handle_cast({subscribe, Pid, Pending}, #data{first = First, subscribers = Subscribers} = Data) ->
+    _ = monitor(process, Pid),
+    New = Pending#subscriber{state = holt_store_lineage:new(First)},
+    {noreply, Data#data{subscribers = Subscribers#{Pid => New}}, 0};
+handle_cast({forget, Pid, Node}, #data{subscribers = All} = Data) when is_map_key(Pid, All) ->
+    {noreply, step([{Pid, {forget, Node}}], Data), 0};
+handle_cast(doubt, Data) ->
+    {noreply, step_all(doubt, Data), 0};
+handle_cast(_Work, Data) ->
+    {noreply, Data, 0}.
+
+%% @private
+%% The timeout comes only when the mailbox is empty, so the subscribers share their work.
+-spec handle_info(term(), #data{}) -> {noreply, #data{}, timeout()} | {stop, normal, #data{}}.
+handle_info(timeout, Data) ->
+    work(Data);
+handle_info({Change, Node}, Data) when Change =:= nodeup; Change =:= nodedown ->
+    {noreply, step_all({forget, Node}, Data), 0};
+handle_info({'DOWN', _Monitor, process, Pid, _Reason}, #data{subscribers = Subscribers} = Data) ->
+    ok = holt_node_facts:forget({?MODULE, Pid}, holt_node_facts:get({?MODULE, Pid})),
+    case maps:remove(Pid, Subscribers) of
+        Others when map_size(Others) =:= 0 -> {stop, normal, Data};
+        Others -> {noreply, Data#data{subscribers = Others}, 0}
+    end;
+handle_info(_Message, Data) ->
+    {noreply, Data, 0}.
+
+%% `survey' sorts before `ask', and that before `compare'.  So a subscriber that comes late catches
+%% up with the others.
+-spec work(#data{}) -> {noreply, #data{}, timeout()}.
+work(#data{subscribers = Subscribers} = Data) ->
+    Next = fun({_Pid, #subscriber{state = State} = Subscriber}) ->
+        holt_store_lineage:next(peers(Subscriber), State)
+    end,
+    Groups = maps:remove(idle, maps:groups_from_list(Next, maps:to_list(Subscribers))),
+    case lists:keysort(1, maps:to_list(Groups)) of
+        [{Work, Group} | _] ->
+            {Pids, Served} = lists:unzip(Group),
+            {noreply, step(lists:zip(Pids, perform(Work, Served)), Data), 0};
+        [] ->
+            retry(Data)
+    end.
+
+-spec retry(#data{}) -> {noreply, #data{}, timeout()}.
+retry(#data{subscribers = Subscribers} = Data) ->
+    Waits = [
+        {holt_deadline:left(At), Pid}
+     || {Pid, #subscriber{retry_at = At}} <- maps:to_list(Subscribers), At =/= infinity
+    ],
+    case [{Pid, retry} || {0, Pid} <- Waits] of
+        [] -> {noreply, Data, lists:min([infinity | [Ms || {Ms, _Pid} <- Waits]])};
+        Due -> {noreply, step(Due, Data), 0}
+    end.
+
+-spec perform(holt_store_lineage:work(), [#subscriber{}, ...]) -> [holt_store_lineage:event()].
+perform(found, Group) ->
+    [found || _ <- Group];
+perform(survey, Group) ->
+    Survey = holt_entity_store:survey(most_patient(Group)),
+    [{surveyed, fitness(Survey, Config)} || #subscriber{config = Config} <- Group];
+perform({ask, Nodes}, Group) ->
+    Answers = holt_store_probe:ask(Nodes, subjects(Group)),
+    [{asked, map_get(Subject, Answers)} || Subject <- subjects(Group)];
+perform({compare, Nodes}, Group) ->
+    case holt_store_probe:compare(most_patient(Group), Nodes, subjects(Group)) of
+        {error, Reason} -> [{compared, {error, Reason}} || _ <- Group];
+        Answers -> [{compared, map_get(Subject, Answers)} || Subject <- subjects(Group)]
+    end.
+
+-spec subjects([#subscriber{}]) -> [subject()].
+subjects(Group) ->
+    [Subject || #subscriber{subject = Subject} <- Group].
+
+-spec most_patient([#subscriber{}, ...]) -> holt_entity_store:store().
+most_patient(Group) ->
+    holt_entity_store:most_patient([Store || #subscriber{config = #{store := Store}} <- Group]).
+
+-spec fitness({ok, holt_postgres_probe:survey()} | {error, term()}, config()) ->
+    ok | {failed | unfit, Reason :: term()}.
+fitness({ok, #{version := 1, table := Table}}, #{index := true}) ->
+    {unfit, {table_needs_version_2, Table}};
+fitness({ok, #{has_row_security := true}}, #{store := Store, store_check := true}) ->
+    case holt_entity_store:check_policy(Store) of
+        ok -> ok;
+        {error, {rows_hidden, _Table} = Reason} -> {unfit, Reason};
+        {error, Reason} -> {failed, Reason}
+    end;
+fitness({ok, _Survey}, _Config) ->
+    ok;
+fitness({error, Reason}, _Config) ->
+    {failed, Reason}.
+
+-spec step_all(holt_store_lineage:event(), #data{}) -> #data{}.
+step_all(Event, #data{subscribers = Subscribers} = Data) ->
+    step([{Pid, Event} || Pid <- maps:keys(Subscribers)], Data).
+
+-spec step([{pid(), holt_store_lineage:event()}], #data{}) -> #data{}.
+step(Events, #data{subscribers = Before} = Data) ->
+    Now = holt_deadline:new(0),
+    Stepped = [{Pid, step(Event, Now, Pid, map_get(Pid, Before))} || {Pid, Event} <- Events],
+    ok = announce([New || {Pid, New} <- Stepped, lineage(New) =/= lineage(map_get(Pid, Before))]),
+    Data#data{subscribers = maps:merge(Before, maps:from_list(Stepped))}.
+
+-spec step(holt_store_lineage:event(), NowMs :: integer(), pid(), #subscriber{}) -> #subscriber{}.
+step(Event, Now, Pid, #subscriber{subject = Subject, state = Before} = Subscriber) ->
+    State = holt_store_lineage:step(Event, Before),
+    Next = Subscriber#subscriber{state = State, retry_at = retry_at(Now, State)},
+    ok = holt_node_facts:put({?MODULE, Pid}, Next),
+    ok = holt_wait:wake(?MODULE, Subject),
+    IsNew = holt_store_lineage:verdict(State) =/= holt_store_lineage:verdict(Before),
+    _ = IsNew andalso (Pid ! ?MODULE),
+    Next.
+
+%% A whole multiple of the interval lets retries share a statement, and other events cannot keep
+%% putting it off.
+-spec retry_at(NowMs :: integer(), holt_store_lineage:state()) -> integer() | infinity.
+retry_at(Now, State) ->
+    case holt_store_lineage:retry_ms(State) of
+        infinity -> infinity;
+        Ms -> (floor(Now / Ms) + 1) * Ms
+    end.
+
+-spec lineage(#subscriber{}) -> holt_store_lineage:lineage() | none.
+lineage(#subscriber{state = State}) ->
+    holt_store_lineage:lineage(State).
+
+%% A busy connection must not block the server.  A peer that disconnects asks anew.
+-spec announce([#subscriber{}]) -> ok.
+announce(Changed) ->
+    Lineages = [{Subject, lineage(One)} || #subscriber{subject = Subject} = One <- Changed],
+    Nodes = lists:usort(lists:flatmap(fun peers/1, Changed)),
+    Ms = holt_deadline:timeout_ms(infinity),
+    Send = fun() -> holt_remote:multicall(Nodes, ?MODULE, announced, [node(), Lineages], Ms) end,
+    _ = Nodes =:= [] orelse spawn(Send),
+    ok.

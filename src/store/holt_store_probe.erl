@@ -1,0 +1,136 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Finds out whether peers have the same rows as this node, for {@link holt_store_check}.
+%%
+%% This node stores a <em>probe</em> under a random key.  A peer then tries to store another value
+%% under that key, and gets back the one that is there.  A mere read would not do: a peer that is
+%% still connected to a standby, or has lost its privileges, would find nothing.
+%%
+%% A failover may have lost the probe in between.  So a miss counts only if this node still finds
+%% its own value afterwards.  No key is used twice, so a repeated or late statement changes nothing.
+-module(holt_store_probe).
+
+-export([ask/2, compare/3]).
+%% For other nodes
+-export([lineages/2, find/3]).
+
+-define(ASK_MS, 1000).
+%% A peer whose store hangs delays a deploy for no longer than this.
+-define(FIND_MS, 5000).
+
+-define(OF_ASKER, <<"asker">>).
+-define(OF_PEER, <<"peer">>).
+
+-type subject() :: holt_store_check:subject().
+-type store() :: holt_entity_store:store().
+-type lineage() :: holt_store_lineage:lineage().
+-type answers(Answer) :: #{subject() => [{node(), Answer}]}.
+
+%% @doc Returns the lineages of peers.
+-spec ask([node()], [subject()]) -> answers(lineage() | none | silent).
+ask(Nodes, Subjects) ->
+    Replies = holt_remote:multicall(Nodes, ?MODULE, lineages, [node(), Subjects], ?ASK_MS),
+    by_subject(fun as_lineage/1, Subjects, Replies).
+
+%% @doc Has peers look for a new probe.  The subjects share one table on this node.
+-spec compare(store(), [node()], [subject()]) ->
+    answers(holt_store_lineage:answer()) | {error, Reason :: term()}.
+compare(Store, Nodes, Subjects) ->
+    Key = erlang:md5(term_to_binary({make_ref(), os:system_time()})),
+    case put_probe(Store, Key, ?OF_ASKER) of
+        same ->
+            Arguments = [node(), Subjects, Key],
+            Replies = holt_remote:multicall(Nodes, ?MODULE, find, Arguments, ?FIND_MS),
+            Result = confirm(by_subject(fun as_answer/1, Subjects, Replies), Store, Key),
+            ok = delete_probe(Store, Key),
+            Result;
+        {error, Reason} ->
+            {error, Reason};
+        _Unsupported ->
+            maps:from_keys(Subjects, [{Node, none} || Node <- Nodes])
+    end.
+
+-spec confirm(Answers, store(), Key :: binary()) -> Answers | {error, term()} when
+    Answers :: answers(holt_store_lineage:answer()).
+confirm(Answers, Store, Key) ->
+    Misses = [Node || OfOne <- maps:values(Answers), {Node, {other, _}} <- OfOne],
+    case Misses =/= [] andalso put_probe(Store, Key, ?OF_PEER) of
+        false -> Answers;
+        same -> Answers;
+        {error, Reason} -> {error, Reason};
+        _Lost -> {error, not_checked}
+    end.
+
+-spec put_probe(store(), Key :: binary(), Value :: binary()) ->
+    same | other | unsupported | {error, term()}.
+put_probe(Store, Key, Value) ->
+    case holt_entity_store:call(Store, put_probe, [Key, Value]) of
+        {ok, ?OF_ASKER} -> same;
+        {ok, _Other} -> other;
+        {error, unsupported} -> unsupported;
+        {error, Reason} -> {error, Reason}
+    end.
+
+-spec delete_probe(store(), Key :: binary()) -> ok.
+delete_probe(Store, Key) ->
+    _OkOrLeftBehind = holt_entity_store:call(Store, delete_probe, [Key]),
+    ok.
+
+-spec by_subject(fun((term()) -> Answer), [subject()], [{node(), holt_remote:answer()}]) ->
+    answers(Answer).
+by_subject(Check, Subjects, Replies) ->
+    Of = fun(Subject) -> [{Node, Check(said(Subject, Reply))} || {Node, Reply} <- Replies] end,
+    maps:from_list([{Subject, Of(Subject)} || Subject <- Subjects]).
+
+%% The call fails on a node without holt, or with release 0.6.0.
+-spec said(subject(), holt_remote:answer()) -> term().
+said(Subject, {ok, #{} = Reply}) -> maps:get(Subject, Reply, none);
+said(_Subject, {error, {failed, _}}) -> none;
+said(_Subject, _NoAnswer) -> silent.
+
+-spec as_lineage(term()) -> lineage() | none | silent.
+as_lineage({Ms, _Founder} = Lineage) when is_integer(Ms) -> Lineage;
+as_lineage(none) -> none;
+as_lineage(_Other) -> silent.
+
+-spec as_answer(term()) -> holt_store_lineage:answer().
+as_answer({same, {Ms, _}} = Answer) when is_integer(Ms) -> Answer;
+as_answer({other, {Ms, _}} = Answer) when is_integer(Ms) -> Answer;
+as_answer({unsupported, _Lineage}) -> none;
+as_answer(none) -> none;
+as_answer(_Error) -> silent.
+
+%%--------------------------------------------------------------------
+%% On the peer
+
+%% @private
+-spec lineages(Asker :: node(), [subject()]) -> #{subject() => lineage() | none | silent}.
+lineages(Asker, Subjects) ->
+    maps:from_list([{Subject, holt_store_check:lineage(Subject, Asker)} || Subject <- Subjects]).
+
+%% @private
+%% The subjects may have several tables here, and one that hangs must not hide the others' results.
+-spec find(Asker :: node(), [subject()], Key :: binary()) -> #{subject() => term()}.
+find(Asker, Subjects, Key) ->
+    Lineages = lineages(Asker, Subjects),
+    Passed = [
+        {Subject, Lineage, Store}
+     || {Subject, {_, _} = Lineage} <- maps:to_list(Lineages),
+        {ok, Store} <- [holt_store_check:store(Subject)]
+    ],
+    Table = fun({_, _, Store}) -> holt_entity_store:checker(Store) end,
+    Groups = maps:values(maps:groups_from_list(Table, Passed)),
+    Look = fun(Group) -> look(holt_entity_store:most_patient([S || {_, _, S} <- Group]), Key) end,
+    Found = [
+        {Subject, {Result, Lineage}}
+     || {Group, Result} <- holt_parallel:map(Look, Groups, ?FIND_MS - ?ASK_MS),
+        {Subject, Lineage, _Store} <- Group
+    ],
+    maps:merge(Lineages, maps:from_list(Found)).
+
+%% The asker deletes only the probe in its own table.
+-spec look(store(), Key :: binary()) -> same | other | unsupported | {error, term()}.
+look(Store, Key) ->
+    Result = put_probe(Store, Key, ?OF_PEER),
+    _ = Result =:= other andalso spawn(fun() -> delete_probe(Store, Key) end),
+    Result.
