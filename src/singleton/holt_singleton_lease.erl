@@ -108,7 +108,10 @@ init(#{lease := Table} = Config) ->
 -spec subscribe(holt_singleton_sup:config()) -> ok.
 subscribe(#{id := Id, name := Registry, lease := Name} = Config) ->
     ok = holt_node_facts:put({?MODULE, Registry}, {Id, Name}),
-    holt_store_check:subscribe(Name, Config).
+    case holt_roll:is_excluded(Registry) of
+        true -> ok;
+        false -> holt_store_check:subscribe(Name, Config)
+    end.
 
 %% @private
 %% Tools walk the supervision tree through this process.
