@@ -380,14 +380,7 @@ receipt(Pid, #request{ticket = Ticket, history = History}) ->
 %% up the caller, since a stopping node waits for its couriers.
 -spec return_ticket(pid(), Ticket :: tuple()) -> ok.
 return_ticket(Pid, Ticket) ->
-    Message = {holt_entity, received, Ticket},
-    case erlang:send(Pid, {'$gen_cast', Message}, [nosuspend]) of
-        ok ->
-            ok;
-        nosuspend ->
-            _ = spawn(gen_server, cast, [Pid, Message]),
-            ok
-    end.
+    ok = holt_send:post(Pid, {'$gen_cast', {holt_entity, received, Ticket}}, []).
 
 -spec unhandled(pid(), address(), #request{}) -> holt_target:step().
 unhandled(_Pid, _Entity, #request{is_elsewhere = true} = Request) ->

@@ -225,15 +225,8 @@ announce(Nodes, #data{outcome = Outcome, config = Config}) ->
 
 -spec send([node()], Cast :: term(), holt_singleton_sup:config()) -> ok.
 send(Nodes, Cast, #{outcome := Server}) ->
-    lists:foreach(fun(Node) -> post({Server, Node}, {'$gen_cast', Cast}) end, Nodes).
-
-%% A full connection suspends the sender, so another process then waits for it.
--spec post({atom(), node()}, Message :: term()) -> term().
-post(To, Message) ->
-    case erlang:send(To, Message, [noconnect, nosuspend]) of
-        nosuspend -> spawn(erlang, send, [To, Message, [noconnect]]);
-        _SentOrNoConnection -> ok
-    end.
+    Post = fun(Node) -> holt_send:post({Server, Node}, {'$gen_cast', Cast}, [noconnect]) end,
+    lists:foreach(Post, Nodes).
 
 %%--------------------------------------------------------------------
 %% Starts
