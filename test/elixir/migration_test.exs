@@ -122,7 +122,15 @@ defmodule Holt.MigrationTest do
     migrate(:holt_postgres_schema.up(@table, 1))
     {_backup, pid} = transaction(db, "LOCK holt_store IN ACCESS SHARE MODE")
     {session, _pid} = transaction(db, "LOCK holt_store IN SHARE MODE")
-    assert {:refused, why} = run(:holt_postgres_schema.up(@table, 2), query: within(session))
+
+    query = fn sql ->
+      for [_, ms] <- Regex.scan(~r/'lock_timeout', '(\d+)'/, sql), do: send(self(), {:attempt, ms})
+      within(session).(sql)
+    end
+
+    assert {:refused, why} = run(:holt_postgres_schema.up(@table, 2), query: query)
+    assert_received {:attempt, "10"}
+    refute_received {:attempt, _ms}
     assert why =~ ~r/pid #{pid}, .* give this step a migration of its own/
   end
 
@@ -132,6 +140,18 @@ defmodule Holt.MigrationTest do
     {session, _pid} = transaction(db, "SELECT pg_advisory_lock(1)::text")
     spawn(:pgsql, :squery, [backup, "SELECT pg_advisory_lock(1)::text"])
     assert {:refused, why} = run(:holt_postgres_schema.up(@table, 2), query: within(session))
+    assert why =~ ~r/pid #{pid}, .* its earlier statements hold up that session/
+  end
+
+  test "a migration does not wait for a session that waits for it through a third", %{db: db} do
+    migrate(:holt_postgres_schema.up(@table, 1))
+    {backup, pid} = transaction(db, "LOCK holt_store IN ACCESS SHARE MODE")
+    {third, _pid} = transaction(db, "SELECT pg_advisory_lock(2)::text")
+    {session, _pid} = transaction(db, "SELECT pg_advisory_lock(3)::text")
+    spawn(:pgsql, :squery, [backup, "SELECT pg_advisory_lock(2)::text"])
+    spawn(:pgsql, :squery, [third, "SELECT pg_advisory_lock(3)::text"])
+    upgrade = :holt_postgres_schema.up(@table, 2)
+    assert {:refused, why} = run(upgrade, query: within(session), timeout: 30_000)
     assert why =~ ~r/pid #{pid}, .* its earlier statements hold up that session/
   end
 

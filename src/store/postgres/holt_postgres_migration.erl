@@ -34,8 +34,6 @@
 %% Saves have the table to themselves for this multiple of an attempt's time.
 -define(REST, 4).
 -define(LOOK_MS, 500).
-%% A transaction that already holds up saves waits no longer than this for a further lock.
--define(HOLDING_MS, 1000).
 
 %% @doc Returns the driver's error, or the text of a refusal.
 -spec run([step()], context()) -> ok | {error, term()} | {refused, binary()}.
@@ -62,7 +60,7 @@ step({build, Statements}, Context) ->
 step({Lock, Block}, #{lock_timeout := Ms} = Context) ->
     case holders(own, Context) of
         [] -> change(Lock, with_lock_timeout(Block, Ms), Context);
-        [_ | _] -> change_once(Lock, with_lock_timeout(Block, max(Ms, ?HOLDING_MS)), Context)
+        [_ | _] -> change_once(Lock, with_lock_timeout(Block, Ms), Context)
     end.
 
 %%--------------------------------------------------------------------
@@ -90,6 +88,7 @@ change(Lock, Sql, #{lock_timeout := Ms} = Context) ->
             change(Lock, Sql, Context)
     end.
 
+%% This transaction already holds up saves, and would do so during a pause too.
 -spec change_once(lock(), Sql :: binary(), context()) -> ok.
 change_once(Lock, Sql, Context) ->
     case attempt(Sql, ?LOCK_NOT_AVAILABLE, Context) of
@@ -167,7 +166,8 @@ holds(share) ->
 holds(build) ->
     holds(exclusive) ++ " AND mode = 'ShareUpdateExclusiveLock' AND usesysid IS NOT NULL";
 holds(behind) ->
-    "pg_backend_pid() = ANY (pg_blocking_pids(pid))";
+    "pg_backend_pid() IN (WITH RECURSIVE ahead (id) AS (SELECT unnest(pg_blocking_pids(pid))"
+    " UNION SELECT unnest(pg_blocking_pids(id)) FROM ahead) SELECT id FROM ahead)";
 holds(own) ->
     "pid = pg_backend_pid() AND mode IN"
     " ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')".
