@@ -17,8 +17,12 @@
 %% `merge': these queries have the rows.  `sort': an index finds them, but in another order.
 -type plan() :: plain | sort | {merge, [holt_store:query(), ...]}.
 -type index() :: [Field :: binary(), ...].
+%% The indexes in the form of holt_postgres_schema:index/3, and the fields of all others.
+-type indexes() :: {[index()], OfOthers :: [binary()]}.
 
 -define(PARTS_MAX, 100).
+%% With a test that the index does not serve, each part may be a long scan that the server compiles.
+-define(FILTERED_PARTS_MAX, 10).
 %% Only the speed of a query rests on the list of indexes, which is kept for this time.
 -define(INDEXES_MS, 5000).
 
@@ -30,17 +34,31 @@ choose(Handle, #{where := Where, order_by := Order} = Query) ->
         _ -> plan(Query, indexes(Handle))
     end.
 
-%% Among several indexes, only the planner knows which has the fewest matches.
--spec plan(holt_store:query(), [index()]) -> plan().
-plan(#{where := Where, order_by := Order} = Query, Indexes) ->
-    Usable = [Index || [First | _] = Index <- Indexes, lists:keymember(First, 1, Where)],
-    Tested = [Field || Index <- Usable, Field <- Index, lists:keymember(Field, 1, Where)],
+%% Among several indexes, only the planner knows which has the fewest matches, and what a user's own
+%% index is good for.
+-spec plan(holt_store:query(), indexes()) -> plan().
+plan(#{where := Where, order_by := Order} = Query, {Indexes, OfOthers}) ->
+    IsTested = fun(Field) -> lists:keymember(Field, 1, Where) end,
+    Usable = [Index || [First | _] = Index <- Indexes, IsTested(First)],
+    InOthers = lists:filter(IsTested, OfOthers),
+    Tested = InOthers ++ lists:filter(IsTested, lists:append(Usable)),
     IsBest = fun(Index) -> lists:usort(Tested) -- Index =:= [] end,
-    case [Parts || Index <- Usable, IsBest(Index), [_ | _] = Parts <- [parts(Index, Query)]] of
+    Merges = [
+        Parts
+     || Index <- Usable,
+        IsBest(Index),
+        [_ | _] = Parts <- [parts(Index, Query)],
+        length(Parts) =< ?FILTERED_PARTS_MAX orelse serves_all(Index, Where)
+    ],
+    case Merges of
         [Parts | _] -> {merge, Parts};
-        [] when Order =:= none, Usable =/= [] -> sort;
+        [] when Order =:= none, Usable =/= [], InOthers =:= [] -> sort;
         [] -> plain
     end.
+
+-spec serves_all(index(), [holt_store:condition()]) -> boolean().
+serves_all(Index, Where) ->
+    lists:all(fun({Field, _, _}) -> lists:member(Field, Index) end, Where).
 
 %% Returns queries that the index has in their order, if there are such.
 -spec parts(index(), holt_store:query()) -> [holt_store:query()].
@@ -77,7 +95,7 @@ in_order_of(Field, #{where := [{Field, in, [Rank]} | Others], 'after' := After} 
         end,
     Query#{where := [{Field, '<=', Rank} | Others], order_by := {asc, Field}, 'after' := Position}.
 
--spec indexes(holt_postgres_query:handle()) -> [index()].
+-spec indexes(holt_postgres_query:handle()) -> indexes().
 indexes(#{table := Table, kind := Kind, facts := Facts} = Handle) ->
     Now = holt_deadline:now_ms(),
     case holt_node_facts:get({?MODULE, Table, Kind}) of
@@ -90,16 +108,24 @@ indexes(#{table := Table, kind := Kind, facts := Facts} = Handle) ->
     end.
 
 %% The query itself reports a store that fails.
--spec read_indexes(holt_postgres_query:handle()) -> [index()].
+-spec read_indexes(holt_postgres_query:handle()) -> indexes().
 read_indexes(#{quoted_table := Table} = Handle) ->
     Sql = <<
         "SELECT pg_get_indexdef(indexrelid) FROM pg_index"
-        " WHERE indrelid = to_regclass($1::text) AND indisvalid AND indpred IS NULL"
+        " WHERE indrelid = to_regclass($1::text) AND indisvalid"
     >>,
     Rank = "CASE jsonb_typeof\\(\\(fields -> '([^']+)'",
-    [
-        lists:append(Fields)
+    OnRanks = [
+        {Definition, lists:append(Fields)}
      || {ok, Rows} <- [holt_postgres_query:send_text(Handle, Sql, [Table])],
         [Definition] <- Rows,
         {match, Fields} <- [re:run(Definition, Rank, [global, {capture, all_but_first, binary}])]
-    ].
+    ],
+    {Regular, Others} = lists:partition(fun is_regular/1, OnRanks),
+    {[Fields || {_, Fields} <- Regular], [Field || {_, Fields} <- Others, Field <- Fields]}.
+
+%% The index must have every row in the order of its fields and key, and name no field twice.
+-spec is_regular({Definition :: binary(), index()}) -> boolean().
+is_regular({Definition, Fields}) ->
+    Form = "USING btree \\(kind(, [^,]+END\\) COLLATE \"C\")+, key\\)( WITH \\([^)]*\\))?$",
+    re:run(Definition, Form) =/= nomatch andalso lists:uniq(Fields) =:= Fields.

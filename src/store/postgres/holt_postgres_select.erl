@@ -20,7 +20,7 @@
 
 -spec select(handle(), holt_store:query()) -> {ok, [holt_store:row()]} | {error, term()}.
 select(Handle, Query) ->
-    case page(holt_postgres_plan:choose(Handle, Query), Handle, Query) of
+    case run(Handle, page(holt_postgres_plan:choose(Handle, Query), Handle, Query)) of
         {ok, Rows} -> {ok, [row(Columns, Query, Handle) || Columns <- Rows]};
         Error -> Error
     end.
@@ -75,32 +75,43 @@ rank(Name) ->
         " ELSE 'z' END) COLLATE \"C\""
     ].
 
--spec page(holt_postgres_plan:plan(), handle(), holt_store:query()) -> holt_postgres_query:result().
+%% In the statement for `sort', the server runs only the branch that its count selects.
+-spec page(holt_postgres_plan:plan(), handle(), holt_store:query()) -> sql().
 page(plain, Handle, Query) ->
-    run(Handle, statement(Handle, Query));
-page({merge, Parts}, Handle, #{order_by := Order, limit := Limit}) ->
-    Union = lists:join(" UNION ALL ", [["(", statement(Handle, Part), ")"] || Part <- Parts]),
-    Sql = ["SELECT * FROM (", Union, ") AS parts ORDER BY ", order("3", Order)],
-    run(Handle, [Sql, " LIMIT ", {parameter, Limit}]);
+    statement(Handle, Query);
+page({merge, Parts}, Handle, #{order_by := Order} = Query) ->
+    union([part(Handle, Part, Order) || Part <- Parts], Query);
 page(sort, Handle, #{'after' := After} = Query) ->
     Next = #{where => [], order_by => none, 'after' => After, limit => ?NEAR_KEYS, read => keys},
-    Near = ["SELECT 1::bigint FROM (SELECT fields", from(Handle, Next), first(Next), ") AS near"],
-    case run(Handle, [Near, " WHERE true", conditions(Query), " LIMIT 1"]) of
-        {ok, []} -> sorted(Handle, Query);
-        {ok, [_]} -> page(plain, Handle, Query);
-        Other -> holt_postgres_query:failure(Other)
-    end.
+    Max = {parameter, ?SORTED_MAX},
+    With = [
+        ["WITH next AS (SELECT fields", from(Handle, Next), first(Next), "),"],
+        [" near AS (SELECT FROM next WHERE true", conditions(Query), " LIMIT 1),"],
+        [" matches AS (SELECT ", columns(Query), from(Handle, Query)],
+        [" AND NOT EXISTS (TABLE near) LIMIT ", Max, "),"],
+        [" walk AS (SELECT EXISTS (TABLE near) OR count(*) = ", Max, " FROM matches) "]
+    ],
+    Sorted = ["SELECT * FROM matches WHERE NOT (TABLE walk)", first(Query)],
+    Walked = ["SELECT * FROM (", statement(Handle, Query), ") AS walked WHERE (TABLE walk)"],
+    [With, union([Sorted, Walked], Query)].
 
--spec sorted(handle(), holt_store:query()) -> holt_postgres_query:result().
-sorted(Handle, Query) ->
-    Limit = [" LIMIT ", {parameter, ?SORTED_MAX}],
-    Matches = ["SELECT key, due_ms, data, token, fields", from(Handle, Query), Limit],
-    Sql = ["SELECT count(*) OVER (), ", columns(Query), " FROM (", Matches, ") AS matches"],
-    case run(Handle, [Sql, first(Query)]) of
-        {ok, [[?SORTED_MAX | _] | _]} -> page(plain, Handle, Query);
-        {ok, Rows} -> {ok, lists:map(fun erlang:tl/1, Rows)};
-        Error -> Error
-    end.
+%% The test of the rank shows the planner that the part is in the order of keys.  It then merges the
+%% parts row by row, instead of reading a page of each.
+-spec part(handle(), Part :: holt_store:query(), OfPage :: holt_store:order()) -> sql().
+part(Handle, #{'after' := {Rank, _Key}} = Part, none) ->
+    [
+        ["SELECT * FROM (", statement(Handle, Part), ") AS part (key, due, rank)"],
+        [" WHERE rank = ", text(Rank), " ORDER BY key"]
+    ];
+part(Handle, Part, _Order) ->
+    statement(Handle, Part).
+
+-spec union([sql()], holt_store:query()) -> sql().
+union(Parts, #{order_by := Order, limit := Limit}) ->
+    [
+        ["SELECT * FROM (", lists:join(" UNION ALL ", [["(", Part, ")"] || Part <- Parts]), ")"],
+        [" AS parts ORDER BY ", order("3", Order), " LIMIT ", {parameter, Limit}]
+    ].
 
 -spec statement(handle(), holt_store:query()) -> sql().
 statement(Handle, Query) ->
@@ -170,9 +181,11 @@ is_implied(_Condition, _Query) ->
 condition({Name, in, [Rank]}) ->
     [rank(Name), " = ", text(Rank)];
 condition({Name, in, Ranks}) ->
-    Quoted = [[$", re:replace(Rank, "[\"\\\\]", "\\\\&", [global]), $"] || Rank <- Ranks],
-    Array = iolist_to_binary([${, lists:join($,, Quoted), $}]),
-    [rank(Name), " = ANY (", text(Array), "::text[])"];
+    %% The server would parse a cast to an array again for each row.  A rank can have any
+    %% character, but not the hash of all ranks.
+    Separator = <<",", (base64:encode(erlang:md5(Ranks)))/binary>>,
+    Joined = iolist_to_binary(lists:join(Separator, Ranks)),
+    [rank(Name), " = ANY (string_to_array(", text(Joined), ", ", text(Separator), "))"];
 condition({Name, Operator, Rank}) when
     Operator =:= '<'; Operator =:= '<='; Operator =:= '>'; Operator =:= '>='
 ->

@@ -22,6 +22,10 @@ all() ->
         unchanged_fields_write_no_index_entry,
         page_is_one_scan_of_the_index,
         index_changes_only_the_cost_of_a_page,
+        page_reads_few_rows_of_each_value,
+        long_list_with_another_test_is_one_constant,
+        too_many_matches_are_not_sorted,
+        other_indexes_make_no_page_wrong_or_slow,
         fold_reads_each_row_once,
         count_judges_each_row_once,
         blank_row_has_no_fields,
@@ -167,6 +171,47 @@ index_changes_only_the_cost_of_a_page(Config) ->
         end
      || {Fields, Max} <- [{[status, price], 600}, {[status], 63}]
     ].
+
+page_reads_few_rows_of_each_value(Config) ->
+    plant(Config, 6000, "n % 20"),
+    migrate(Config, holt_store_postgres:index([status])),
+    Options = #{where => #{status => {in, lists:seq(0, 19)}}, limit => 20},
+    ?assertMatch(Read when Read > 20 andalso Read < 50, rows_read(Config, Options)).
+
+long_list_with_another_test_is_one_constant(Config) ->
+    plant(Config, 500, "n % 20"),
+    migrate(Config, holt_store_postgres:index([status])),
+    Plan = plan_of_page(Config, #{where => #{status => {in, lists:seq(0, 19)}, price => 1}}),
+    ?assertMatch({match, _}, re:run(Plan, "= ANY \\('{[^']+}'::text\\[\\]\\)"), Plan).
+
+too_many_matches_are_not_sorted(Config) ->
+    plant(Config, 20400, "(n > 300)::int"),
+    %% The first matches by key become the last ones in the table and in the index.
+    sql(Config, [
+        "UPDATE holt_store SET fields = fields - 'price' WHERE key < 'b' || int4send(1400)"
+    ]),
+    migrate(Config, holt_store_postgres:index([status, price])),
+    ?assertMatch({[1301, 1302], _}, listed_page(#{where => #{status => 1}, limit => 2})).
+
+other_indexes_make_no_page_wrong_or_slow(Config) ->
+    plant(Config, 3000, "CASE WHEN n > 2500 THEN 2 ELSE n % 2 END"),
+    Rank = holt_postgres_select:rank(<<"status">>),
+    IsLate = [Rank, " = '", holt_store:rank(2), "'"],
+    Check = fun(Index, Test) ->
+        Options = #{where => #{status => Test}, limit => 20},
+        Expected = three_pages(Options),
+        sql(Config, ["CREATE ", Index]),
+        migrate(Config, [<<"ANALYZE holt_store">>]),
+        start(#{}),
+        ?assertEqual(Expected, three_pages(Options)),
+        ?assertMatch(Read when Read > 20 andalso Read < 50, rows_read(Config, Options)),
+        sql(Config, "DROP INDEX other")
+    end,
+    Check(["INDEX other ON holt_store (kind, ", Rank, ", ", Rank, ", key)"], {in, [0, 1]}),
+    Check(["UNIQUE INDEX other ON holt_store (kind, ", Rank, ", token)"], 1),
+    Check(["INDEX other ON holt_store USING hash (", Rank, ")"], 1),
+    migrate(Config, holt_store_postgres:index([status, price])),
+    Check(["INDEX other ON holt_store (kind, key) WHERE ", IsLate], 2).
 
 %% The time of each row could be that of a blank one.
 fold_reads_each_row_once(Config) ->
@@ -359,13 +404,17 @@ three_pages(Options) ->
     Next = fun(_, Cursor) -> listed_page(Options#{'after' => Cursor}) end,
     lists:mapfoldl(Next, none, [1, 2, 3]).
 
+%% A page is one statement.
+plan_of_page(Config, Options) ->
+    Sent = statements(fun() -> listed_page(Options) end),
+    [{Sql, Parameters}] = [Page || {Text, _} = Page <- Sent, nomatch =:= re:run(Text, "pg_index")],
+    explain(Config, Sql, Parameters).
+
 rows_read(Config, Options) ->
     Counts = "(?:on holt_store(?:_\\d+)? .*actual rows=|Removed by Filter: )(\\d+)",
     lists:sum([
         binary_to_integer(Count)
-     || {Sql, Parameters} <- statements(fun() -> listed_page(Options) end),
-        string:find(Sql, "pg_index") =:= nomatch,
-        [Line] <- explain(Config, Sql, Parameters),
+     || [Line] <- plan_of_page(Config, Options),
         {match, [Count]} <- [re:run(Line, Counts, [{capture, all_but_first, binary}])]
     ]).
 
