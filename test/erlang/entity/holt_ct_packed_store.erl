@@ -29,8 +29,9 @@ peek(Handle, Key) ->
     {ok, Data} = ?INNER:peek(Handle, Key),
     {ok, unpack(Data)}.
 
+%% It knows only the required keys of a query.
 select(Handle, Query) ->
-    {ok, Rows} = ?INNER:select(Handle, Query),
+    {ok, Rows} = ?INNER:select(Handle, maps:without([forms, expired_ms], Query)),
     {ok, lists:map(fun unpack/1, Rows)}.
 
 renew(Handle, Key, Token, Ms) -> ?INNER:renew(Handle, Key, Token, Ms).

@@ -37,7 +37,11 @@ groups() ->
     [
         {map, [expired_states_are_left_out | Cases]},
         {postgres, [expired_states_are_left_out | Cases]},
-        {wrapped, [pages_stay_right_when_values_repeat, listing_follows_saves_and_deletes]},
+        {wrapped, [
+            dates_and_times_match_no_other_strings,
+            pages_stay_right_when_values_repeat,
+            listing_follows_saves_and_deletes
+        ]},
         {sandbox, [pages_stay_right_when_values_repeat, listing_follows_saves_and_deletes]}
     ].
 
