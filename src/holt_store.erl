@@ -154,8 +154,8 @@
 }.
 %% Asks for the first `limit' rows that meet all conditions and come after a position. A query that
 %% names a field leaves out the rows without fields. `forms' has a regular expression for the rank
-%% of each field that is compared with a date or a time. holt needs the data of the rows that are
-%% due by `expired_ms', and otherwise peeks at each.
+%% of each field that is compared with a date or a time. A store may ignore it, as holt checks the
+%% states. holt needs the data of the rows that are due by `expired_ms', or else peeks at each.
 
 -type condition() ::
     {Name :: binary(), in, [rank()]} | {Name :: binary(), '<' | '<=' | '>' | '>=', rank()}.

@@ -29,7 +29,7 @@ first(Config, #{limit := Limit} = Query) ->
     end,
     case needs_scan(Config, Query) of
         true -> items(Config, Query, holt_entity_scan:first(Config, Query));
-        false -> lists:reverse(holt_entity_pages:fold(Config, Query, Step, []))
+        false -> lists:reverse(holt_entity_scan:fold_selected(Config, Query, Step, []))
     end.
 
 -spec needs_scan(config(), holt_store:query()) -> boolean().
@@ -54,7 +54,7 @@ count(#{is_postgres := IsPostgres, sandbox := IsSandbox} = Config, #{query := Gi
     case needs_scan(Config, Query) of
         true -> {ok, holt_entity_scan:count(Config, Query)};
         false when IsPostgres, not IsSandbox -> {ok, count_in_sql(Config, Query)};
-        false -> {ok, holt_entity_pages:fold(Config, Query, fun add/2, 0)}
+        false -> {ok, holt_entity_scan:fold_selected(Config, Query, fun add/2, 0)}
     end.
 
 -spec count_in_sql(config(), holt_store:query()) -> non_neg_integer().

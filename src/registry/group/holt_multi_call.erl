@@ -72,13 +72,7 @@ ask(Scope, Parts, Group, Request, TimeoutMs) ->
 %% To a link that is busy somebody else sends it, as soon as that is possible.
 -spec send({atom(), node()}, tuple()) -> ok | noconnect.
 send(To, Message) ->
-    case erlang:send(To, Message, [noconnect, nosuspend]) of
-        nosuspend ->
-            _ = spawn(fun() -> erlang:send(To, Message, [noconnect]) end),
-            ok;
-        Sent ->
-            Sent
-    end.
+    holt_send:post(To, Message, [noconnect]).
 
 -spec gather(#{part() => []}, reference(), integer(), answers()) ->
     {answers(), Silent :: [part()]}.

@@ -326,13 +326,8 @@ release(Id, #jobs{lanes = Lanes, arriving = Arriving} = Jobs) ->
 %% A busy connection must not hold the scheduler.
 -spec post(pid() | {atom(), node()}, term()) -> ok.
 post(To, Message) ->
-    case erlang:send(To, Message, [noconnect, nosuspend]) of
-        nosuspend ->
-            _ = spawn(erlang, send, [To, Message, [noconnect]]),
-            ok;
-        _SentOrLost ->
-            ok
-    end.
+    _ = holt_send:post(To, Message, [noconnect]),
+    ok.
 
 %%--------------------------------------------------------------------
 %% Housekeeping and questions
