@@ -30,7 +30,7 @@
 %%
 %% <ul>
 %% <li>`init(Id)' returns `{ok, State}' or `{stop, Reason}'. It runs only when the store has no
-%%     state, and its result is not stored until it changes or sets an alarm.</li>
+%%     state, and its result is not stored until it changes, sets an alarm or has `save'.</li>
 %% <li>`handle_alarm(State)' runs at least once when the alarm is due, and returns as
 %%     `handle_cast/2' does. Saving its result clears the alarm, unless it sets another. If it
 %%     fails, it runs again after a growing pause.</li>
@@ -65,14 +65,14 @@
 -export([id/0, request_id/0, alarms/0, due_at/0, now/0]).
 %% Looking inside
 -export([list/1, list/2, count/1, count/2, fold/3, fold/4, peek/2, top/2]).
--export([reindex/1]).
+-export([reindex/1, migrate_all/1, versions/1]).
 %% Failing casts and alarms
 -export([stuck/1, stuck/2, retry_cast/2, discard_cast/2]).
 %% Tests
 -export([allow/3, fire_alarm/2, fire_alarm/3, await_casts/1, await_casts/2, advance/2]).
 
 -export_type([id/0, options/0, action/0, actions/0, alarm_time/0, failure/0, cursor/0, busy/0]).
--export_type([listed/0, not_indexed/0, stuck/0, stuck_ref/0]).
+-export_type([listed/0, not_indexed/0, not_migrated/0, versions/0, stuck/0, stuck_ref/0]).
 
 -type id() :: term().
 %% Any term without pids, ports, references or functions, of at most 2,048 bytes when encoded.
@@ -87,11 +87,13 @@
 -type action() ::
     {alarm, alarm_time()}
     | {alarm, Name :: id(), alarm_time()}
+    | save
     | timeout()
     | hibernate
     | {continue, term()}.
 %% Sets or clears the entity's unnamed alarm, or one of up to 1,000 named ones, in the same write as
-%% the state. The other actions are those of `gen_server'.
+%% the state. `save' stores the state although it has not changed, which does not postpone its
+%% expiry. The other actions are those of `gen_server'.
 
 -type actions() :: action() | [action()].
 %% The optional last element of a callback's result.
@@ -127,6 +129,12 @@
 
 -type not_indexed() :: #{count := non_neg_integer(), first := [{id(), failure()}]}.
 %% How many rows {@link reindex/1} has left as they were, and the first 100 with their reasons.
+
+-type not_migrated() :: not_indexed() | {older_members, [node(), ...]}.
+%% The states that {@link migrate_all/1} has left, or the members that have kept it from running.
+
+-type versions() :: #{(Version :: non_neg_integer()) | undecodable => Count :: pos_integer()}.
+%% The result of {@link versions/1}.
 
 -type busy() :: #{
     id := id(),
@@ -193,6 +201,7 @@
     {casts, keep, fun(Casts) -> Casts =:= keep orelse Casts =:= discard end, "keep or discard"},
     {timeout, 5000, {integer_or_infinity, 0, 16#ffffffff}, "milliseconds or infinity"}
 ]).
+-define(LISTING, [{list, 3}, {peek, 2}]).
 -define(STUCK, #{limit => 100}).
 
 %% @doc Starts the entity type `Module' on this node and links it to the caller.
@@ -476,6 +485,28 @@ fold(Module, Fun, Acc, Options) ->
 reindex(Module) ->
     ?RESULT(read(Module, {reindex, []}, [], fun holt_entity_reindex:run/1), [Module]).
 
+%% @doc Stores every older state in the current version. After `ok', `migrate/2' can be removed.
+%%
+%% <b>This ends the way back:</b> older code refuses these states. It returns
+%% `{error, {older_members, Nodes}}' while a hosting member has an older `version', runs holt 0.6.0
+%% or does not answer.
+%%
+%% It runs `migrate/2' in a short-lived process for each state, with `load/1' and `index/1' if the
+%% type has an index, and rests half of the time. It activates no entity, never overwrites a newer
+%% save, keeps alarms, casts and expiry, and can be repeated. The states that it cannot migrate are
+%% reported at the end. The caller exits if the store fails, as in {@link call/4}.
+-spec migrate_all(module()) -> ok | {error, not_migrated()}.
+migrate_all(Module) ->
+    ?RESULT(migrate(running(Module)), [Module]).
+
+%% @doc Counts the stored states by version, and any damaged rows as `undecodable'.
+%%
+%% It reads every row, and starts no entity. The caller exits if the store fails, as in
+%% {@link call/4}.
+-spec versions(module()) -> versions().
+versions(Module) ->
+    ?RESULT(read(Module, {versions, []}, ?LISTING, fun holt_entity_versions:count/1), [Module]).
+
 %% @doc Returns the stored state of an entity, or `error' if it has none.
 %%
 %% It starts no entity and does not disturb an active one. The state has been through `migrate/2',
@@ -755,6 +786,16 @@ read_here(#{host := Host} = Config, Read) ->
         _ -> holt_entity_pages:run(Config, Read)
     end.
 
+%% A call-only node may have newer code than the member that works for it.
+-spec migrate(holt_entity_config:config() | holt_nif:invalid()) -> holt_target:result().
+migrate({invalid, Cause}) ->
+    {invalid, Cause};
+migrate(#{name := Module}) ->
+    case holt_entity_versions:survey(holt_entity_config:current(Module), []) of
+        {ok, []} -> read(Module, {migrate_all, []}, ?LISTING, fun holt_entity_migration:run/1);
+        Refusal -> {ok, Refusal}
+    end.
+
 -spec query(list | count, module(), Options :: term()) -> holt_target:result().
 query(Function, Module, Options) ->
     Query = fun(Config) ->
@@ -764,7 +805,7 @@ query(Function, Module, Options) ->
             Invalid -> Invalid
         end
     end,
-    read(Module, {Function, [Options]}, [{list, 3}, {peek, 2}], Query).
+    read(Module, {Function, [Options]}, ?LISTING, Query).
 
 -spec fold_pages(module(), Fun :: term(), Acc :: term(), PageOptions) -> holt_target:result() when
     PageOptions :: {ok, map()} | {error, holt_error:cause()}.

@@ -148,7 +148,7 @@
     order_by := order(),
     'after' := position() | none,
     limit := pos_integer(),
-    read := keys | data | versions,
+    read := keys | data | versions | tokens,
     forms => [{Name :: binary(), Regex :: binary()}],
     expired_ms => integer()
 }.
@@ -156,6 +156,7 @@
 %% names a field leaves out the rows without fields. `forms' has a regular expression for the rank
 %% of each field that is compared with a date or a time. A store may ignore it, as holt checks the
 %% states. holt needs the data of the rows that are due by `expired_ms', or else peeks at each.
+%% A custom store is never asked for `tokens'.
 
 -type condition() ::
     {Name :: binary(), in, [rank()]} | {Name :: binary(), '<' | '<=' | '>' | '>=', rank()}.

@@ -42,12 +42,14 @@ defmodule Holt.Entity do
 
   @typedoc """
   Sets or clears the entity's unnamed alarm, or one of up to 1,000 named ones, in the same write as
-  the state. The other actions are those of `GenServer`.
+  the state. `:save` stores the state although it has not changed, which does not postpone its
+  expiry. The other actions are those of `GenServer`.
   """
   @type action ::
           {:alarm, alarm_time()}
           | {:alarm, name :: id(), alarm_time()}
           | timeout()
+          | :save
           | :hibernate
           | {:continue, term()}
   @type actions :: action() | [action()]
@@ -518,6 +520,32 @@ defmodule Holt.Entity do
   """
   @spec reindex(module()) :: :ok | {:error, :holt_entity.not_indexed()}
   defdelegate reindex(module), to: :holt_entity
+
+  @doc """
+  Stores every older state in the current version. After `:ok`, `c:migrate/2` can be removed.
+
+  **This ends the way back:** older code refuses these states. It returns
+  `{:error, {:older_members, nodes}}` while a hosting member has an older `version`, runs holt 0.6.0
+  or does not answer.
+
+  It runs `c:migrate/2` in a short-lived process for each state, with `c:load/1` and `index/1` if
+  the type has an index, and rests half of the time. It activates no entity, never overwrites a
+  newer save, keeps alarms, casts and expiry, and can be repeated. The caller exits if the store
+  fails, as in `call/4`.
+
+  It goes on past a state that it cannot migrate. The result is then
+  `{:error, %{count: count, first: [{id, failure}]}}`, with the first 100 of those states.
+  """
+  @spec migrate_all(module()) :: :ok | {:error, :holt_entity.not_migrated()}
+  defdelegate migrate_all(module), to: :holt_entity
+
+  @doc """
+  Counts the stored states by version, and any damaged rows as `:undecodable`.
+
+  It reads every row, and starts no entity. The caller exits if the store fails, as in `call/4`.
+  """
+  @spec versions(module()) :: :holt_entity.versions()
+  defdelegate versions(module), to: :holt_entity
 
   @doc """
   Returns the stored state of an entity, or `:error` if it has none.

@@ -4,7 +4,7 @@
 %% the caller.
 -module(holt_entity_pages).
 
--export([run/2, fold/4, row/2, decode/2, answer/1, expired_ms/1]).
+-export([run/2, fold/4, select/2, entry/3, row/2, decode/2, answer/1, expired_ms/1]).
 
 -export_type([config/0, entry/0, stored/0, step/1]).
 
@@ -39,12 +39,9 @@ answer({error, Reason}) -> throw({?MODULE, Reason}).
 
 %% @doc Folds over the pages of a query.  Its limit is the length of the first.
 -spec fold(config(), holt_store:query(), step(Acc), Acc) -> Acc.
-fold(#{store := Store, prefix := Prefix} = Config, Query, Step, Acc) ->
-    #{'after' := After, limit := Limit} = Query,
+fold(Config, #{limit := Limit} = Query, Step, Acc) ->
     Max = min(Limit, ?PAGE_MAX),
-    Sent = Query#{'after' := within(After, Prefix), limit := Max, expired_ms => expired_ms(Config)},
-    Page = answer(holt_entity_store:select(Store, Sent)),
-    Rows = [Row || #{key := Key} = Row <- Page, has_prefix(Key, Prefix)],
+    Rows = select(Config, Query#{limit := Max}),
     case Step(lists:flatmap(fun(Row) -> entry(Config, Query, Row) end, Rows), Acc) of
         {Wanted, Next} when Wanted > 0, length(Rows) >= Max ->
             Rest = Query#{'after' := position(lists:last(Rows))},
@@ -52,6 +49,13 @@ fold(#{store := Store, prefix := Prefix} = Config, Query, Step, Acc) ->
         {_, Last} ->
             Last
     end.
+
+%% @doc Returns one page of the caller's rows, with or without a state.
+-spec select(config(), holt_store:query()) -> [holt_store:row()].
+select(#{store := Store, prefix := Prefix} = Config, #{'after' := After} = Query) ->
+    Sent = Query#{'after' := within(After, Prefix), expired_ms => expired_ms(Config)},
+    Page = answer(holt_entity_store:select(Store, Sent)),
+    [Row || #{key := Key} = Row <- Page, has_prefix(Key, Prefix)].
 
 -spec within(After, Prefix :: binary()) -> After when After :: holt_store:position() | none.
 within(After, <<>>) -> After;
@@ -66,6 +70,7 @@ has_prefix(Key, Prefix) ->
 position(#{rank := Rank, key := Key}) ->
     {Rank, Key}.
 
+%% @doc Returns the entry of a row, or nothing if it has no state.
 -spec entry(config(), holt_store:query(), holt_store:row()) -> [entry()].
 entry(Config, #{read := Read}, #{key := Key} = Row) ->
     [

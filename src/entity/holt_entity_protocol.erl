@@ -13,7 +13,7 @@
 %% chain, each as an entity that has given up long ago.
 -module(holt_entity_protocol).
 
--export([close/1, audit/1, repair/2, fire_alarm/1, erase/0, skip/1, drop/1]).
+-export([close/1, audit/1, repair/2, fire_alarm/1, erase/0, skip/1, drop/1, rewrite/1]).
 -export([with_contexts/2, with_metadata/2, parse/4, request/4, sent_ms/2]).
 
 -export_type([operation/0]).
@@ -35,6 +35,7 @@
     | {audit, {erase, casts}}
     | {audit, {skip, holt_entity_erasure:skip()}}
     | {audit, {drop, holt_entity_erasure:drop()}}
+    | {audit, {rewrite, holt_entity_rewrite:rewrite()}}
     | fire_alarm
     | wake
     | stop
@@ -73,6 +74,11 @@ skip(Skip) ->
 -spec drop(holt_entity_erasure:drop()) -> operation().
 drop(Drop) ->
     {audit, {drop, Drop}}.
+
+%% @doc Returns the operation that has an entity store its state in the current version.
+-spec rewrite(holt_entity_rewrite:rewrite()) -> operation().
+rewrite(Rewrite) ->
+    {audit, {rewrite, Rewrite}}.
 
 %% @doc Moves the contexts of an operation's messages to its chain.
 -spec with_contexts(operation(), Chain) -> {operation(), Chain} when
@@ -149,6 +155,7 @@ operation({audit, {any, Stream}}) -> {{audit, Stream}, other, background};
 operation({audit, {fire_alarm, Name}}) -> {{fire_alarm, {named, Name}}, call, call};
 operation({audit, {erase, casts}}) -> {erase, other, call};
 operation({audit, {Step, _} = Erasure}) when Step =:= skip; Step =:= drop -> {Erasure, other, call};
+operation({audit, {rewrite, _} = Rewrite}) -> {Rewrite, other, background};
 operation(wake) -> {wake, other, background};
 operation(fire_alarm) -> {{fire_alarm, unnamed}, call, call};
 operation(Other) -> {Other, other, call}.

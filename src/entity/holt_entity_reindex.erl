@@ -9,39 +9,19 @@
 -export([run/1]).
 
 -type config() :: holt_entity_pages:config().
--type failed() :: {Id :: term(), holt_entity:failure()}.
+-type failed() :: holt_entity_sweep:failed().
 -type outcome() :: {update, holt_store:update()} | {failed, failed()}.
 
--define(PAGE, 100).
--define(REPORTED_MAX, 100).
 -define(BACKOFF, {1, 2, 200}).
 
 -spec run(config()) -> holt_target:result().
 run(#{index := false}) ->
     {invalid, no_index};
-run(Config) ->
-    First = holt_entity_query:all(versions, ?PAGE),
-    case holt_entity_scan:is_used(Config) orelse pages(Config, First, #{count => 0, first => []}) of
-        #{count := Count} = Report when Count > 0 -> {ok, {error, Report}};
-        _Done -> {ok, ok}
-    end.
-
-%% It rests as long as it has worked, so it slows down with the store.
--spec pages(config(), holt_store:query(), Report) -> Report when
-    Report :: holt_entity:not_indexed().
-pages(#{store_ms := Ms} = Config, Query, #{count := Count, first := First}) ->
-    BeganMs = holt_deadline:now_ms(),
-    {Rows, Failed} = page(Config, Query, holt_deadline:new(Ms), 0),
-    Report = #{
-        count => Count + length(Failed), first => lists:sublist(First ++ Failed, ?REPORTED_MAX)
-    },
-    case length(Rows) < ?PAGE of
-        true ->
-            Report;
-        false ->
-            ok = timer:sleep(holt_deadline:now_ms() - BeganMs),
-            #{key := Last} = lists:last(Rows),
-            pages(Config, Query#{'after' := {<<>>, Last}}, Report)
+run(#{store_ms := Ms} = Config) ->
+    Visit = fun(Query) -> page(Config, Query, holt_deadline:new(Ms), 0) end,
+    case holt_entity_scan:is_used(Config) of
+        true -> {ok, ok};
+        false -> {ok, holt_entity_sweep:run(versions, Visit)}
     end.
 
 -spec page(config(), holt_store:query(), holt_deadline:deadline(), Attempts :: non_neg_integer()) ->

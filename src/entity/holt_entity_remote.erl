@@ -4,16 +4,17 @@
 %% own.  It calls the public function there, so that node may run release 0.6.0.
 -module(holt_entity_remote).
 
--export([read/3]).
+-export([read/3, hosts/1, is_older_release/1]).
 
 %% @doc Applies a function of {@link holt_entity} to the type and these arguments.  The function
 %% has to be safe to repeat: if a node stops meanwhile, the next one is asked.
 -spec read(holt_entity_config:config(), Function :: atom(), [term()]) -> holt_target:result().
 read(#{name := Type, supervisor := Sup}, Function, Arguments) ->
     ok = holt_orders:await_ready(Sup),
-    ask(hosts(Sup), Function, [Type | Arguments]).
+    ask(lists:filter(fun holt_remote:is_linked/1, hosts(Sup)), Function, [Type | Arguments]).
 
-%% The members that have their store come first, and among them those that are not leaving.
+%% @doc Returns the hosting members.  Those that have their store come first, and among them those
+%% that are not leaving.
 -spec hosts(Supervisor :: atom()) -> [node()].
 hosts(Sup) ->
     Members = holt_nif:children_members(Sup),
@@ -21,8 +22,7 @@ hosts(Sup) ->
         {holt_attributes:status(Said) =/= able, Weight =:= 0, Node}
      || is_list(Members),
         {{_, Node}, Actor, Weight, Said} <- Members,
-        holt_actor:can_host(Actor),
-        holt_remote:is_linked(Node)
+        holt_actor:can_host(Actor)
     ],
     [Node || {_, _, Node} <- lists:sort(Ranked)].
 
@@ -36,11 +36,17 @@ ask([Node | Others], Function, [Type | _] = Arguments) ->
         [{ok, Result}] ->
             {ok, Result};
         [{error, Failure}] ->
-            case lists:member(Node, holt_elsewhere:running(Type)) of
-                true -> failed(Failure);
-                false -> ask(Others, Function, Arguments)
+            case {is_older_release(Failure), lists:member(Node, holt_elsewhere:running(Type))} of
+                {true, _} when Others =:= [] -> {exit, {older_members, [Node]}};
+                {false, true} -> failed(Failure);
+                _OlderOrStopped -> ask(Others, Function, Arguments)
             end
     end.
+
+%% @doc Returns whether a remote call has failed because the node lacks the function.
+-spec is_older_release(Failure :: term()) -> boolean().
+is_older_release({failed, {exception, undef, _Stack}}) -> true;
+is_older_release(_Failure) -> false.
 
 %% The stack trace of a `badarg' has the description of the wrong argument.
 -spec failed(Failure :: term()) -> holt_target:result().

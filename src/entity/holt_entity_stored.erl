@@ -4,7 +4,7 @@
 %% short-lived process, where they may ask for their entity's id, and their casts are dropped.
 -module(holt_entity_stored).
 
--export([state/3, fields/3, or_logged/3]).
+-export([state/3, fields/3, migrated/3, or_logged/3]).
 
 -include_lib("kernel/include/logger.hrl").
 -include("core/holt_entity.hrl").
@@ -13,6 +13,7 @@
 
 -type config() :: holt_entity_config:config().
 -type failure() :: {error, holt_entity:failure()}.
+-type migrated() :: {ok, Dumped :: term(), holt_entity_state:fields()} | failure().
 
 %% @doc Returns the stored form of a state, in this node's version.
 -spec state(config(), Id :: term(), holt_entity_pages:stored()) -> {ok, term()} | failure().
@@ -32,9 +33,26 @@ state(#{name := Type} = Config, Id, Stored) ->
 -spec fields(config(), Id :: term(), holt_entity_pages:stored()) ->
     {ok, holt_entity_index:fields()} | failure().
 fields(Config, Id, Stored) ->
+    case restore(Config, Id, Stored) of
+        {ok, _Dumped, Fields} -> Fields;
+        {error, Why} -> {error, Why}
+    end.
+
+%% @doc Returns what a save would store after an activation.  Only an index needs `load/1'.
+-spec migrated(config(), Id :: term(), holt_entity_pages:stored()) -> migrated().
+migrated(#{index := true} = Config, Id, Stored) ->
+    restore(Config, Id, Stored);
+migrated(Config, Id, Stored) ->
+    case state(Config, Id, Stored) of
+        {ok, Dumped} -> {ok, Dumped, unknown};
+        {error, Why} -> {error, Why}
+    end.
+
+-spec restore(config(), Id :: term(), holt_entity_pages:stored()) -> migrated().
+restore(Config, Id, Stored) ->
     Restore = fun(Run) ->
         case holt_entity_callback:run(Run, Config, Id, make_ref(), #{}) of
-            {ok, #outcome{fields = Result}} -> Result;
+            {ok, #outcome{dumped = {dumped, Dumped}, fields = Fields}} -> {ok, Dumped, Fields};
             {error, Why} -> {error, Why};
             outdated -> {error, {crashed, version_changed}}
         end

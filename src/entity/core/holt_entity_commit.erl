@@ -50,7 +50,8 @@ commit(#outcome{value = Value} = Outcome, Given, Before) ->
 change(#outcome{dumped = Dumped, fields = Fields, actions = Actions}, Request, State, Machine) ->
     case set_alarms(Actions, Request, State, Machine) of
         {ok, Set} ->
-            {Change, Next} = holt_entity_state:change(Dumped, holt_entity_state:alarms(State), Set),
+            Compared = holt_entity_state:change(Dumped, holt_entity_state:alarms(State), Set),
+            {Change, Next} = force(lists:member(save, Actions), Compared),
             case holt_entity_state:index(Fields, State, Next) of
                 {ok, Indexed} -> {Change, Indexed};
                 {error, Why} -> {error, Why}
@@ -58,6 +59,11 @@ change(#outcome{dumped = Dumped, fields = Fields, actions = Actions}, Request, S
         {error, Why} ->
             {error, Why}
     end.
+
+-spec force(HasSaveAction :: boolean(), Compared) -> Compared when
+    Compared :: {changed | unchanged, state()}.
+force(true, {unchanged, State}) -> {changed, holt_entity_state:establish(State)};
+force(_HasSaveAction, Compared) -> Compared.
 
 -spec unchanged(#outcome{}, [reply()], state(), #request{}, #machine{}) -> result().
 unchanged(Outcome, Replies, State, Request, Machine) ->

@@ -6,7 +6,7 @@
 %% timer meanwhile, and get one again when that wait is over.
 -module(holt_entity_idle).
 
--export([started/1, arm/1, rest/1, expired/1]).
+-export([started/1, arm/1, rest/1, expired/1, is_busy/1]).
 
 -include("holt_entity_machine.hrl").
 

@@ -38,7 +38,7 @@
 
 -define(IS_UPKEEP(Operation),
     (Operation =:= wake orelse Operation =:= tend orelse element(1, Operation) =:= audit orelse
-        element(1, Operation) =:= close)
+        element(1, Operation) =:= close orelse element(1, Operation) =:= rewrite)
 ).
 
 -define(IS_DELETE(Operation), (Operation =:= delete orelse Operation =:= erase)).
@@ -55,6 +55,7 @@
     | {reply, Tag :: integer(), Reply :: term()}
     | {replace, Value :: term()}
     | holt_entity_repair:operation()
+    | {rewrite, holt_entity_rewrite:rewrite()}
     | restore
     | init
     | alarm
@@ -486,6 +487,11 @@ serve(#request{deadline = Deadline} = Request, #machine{now = #now{ms = Now}} = 
     refuse(expired, Request, Machine);
 serve(#request{operation = stop} = Request, #machine{self = Pid} = Machine) ->
     holt_entity_stop:stop({shutdown, stop}, holt_entity_effects:reply(Request, Pid, Machine));
+%% The module has been reloaded since this copy started.
+serve(#request{operation = {rewrite, #{to := {Version, _}}}} = Request, Machine) when
+    Version > map_get(version, Machine#machine.config)
+->
+    returned(outdated, Request, Machine);
 serve(Request, #machine{state = none} = Machine) ->
     load(Request, Machine);
 serve(#request{operation = {close, Stream}} = Request, Machine) ->
@@ -575,6 +581,8 @@ check(#request{operation = Operation} = Request, Machine) when
     Operation =:= wake; Operation =:= tend; ?IS_DELETE(Operation); element(1, Operation) =:= repair
 ->
     await_check(Request, Machine);
+check(#request{operation = {rewrite, _}} = Request, Machine) ->
+    await_check(Request, Machine);
 check(Request, #machine{freshness = Freshness, now = #now{ms = Now}} = Machine) ->
     case {holt_entity_freshness:need(Now, Freshness), Machine#machine.config} of
         {none, _} -> due_first(Request, Machine);
@@ -613,6 +621,8 @@ due_first(#request{operation = tend} = Request, Machine) ->
     holt_entity_firing:tend(Request, Machine);
 due_first(#request{operation = {repair, _, _}} = Request, Machine) ->
     holt_entity_repair:repair(Request, Machine);
+due_first(#request{operation = {rewrite, _}} = Request, Machine) ->
+    holt_entity_rewrite:run(Request, Machine);
 due_first(#request{operation = {fire_alarm, Key}} = Request, #machine{state = State} = Machine) ->
     case holt_entity_schedule:time(Key, holt_entity_state:row(State)) of
         none -> holt_entity_effects:reply(Request, {error, no_alarm}, Machine);

@@ -14,6 +14,7 @@
     {alarm, holt_entity_schedule:key(), time()}
     | {timeout, timeout()}
     | hibernate
+    | save
     | {continue | stop, term()}.
 -type time() :: cancel | {at, (UnixMs :: integer()) | map()} | (Ms :: non_neg_integer()).
 
@@ -54,6 +55,7 @@ action({alarm, When}) -> {alarm, unnamed, time(When)};
 action({alarm, Name, When}) -> {alarm, name(Name), time(When)};
 action(Ms) when Ms =:= infinity; is_integer(Ms), Ms >= 0, Ms < 1 bsl 32 -> {timeout, Ms};
 action(hibernate) -> hibernate;
+action(save) -> save;
 action({continue, _} = Action) -> Action;
 action(_Other) -> throw(invalid).
 

@@ -8,7 +8,7 @@
 
 -export([open/2, restore/4, is_restored/1, is_stored/1, is_untidy/1, is_needless/2, row/1]).
 -export([value/1, set_value/2, set_row/2, alarms/1, set_alarms/3, change/3, clear/1, fill/3]).
--export([set_waiting/2, set_fields/2, index/3, indexed/2]).
+-export([set_waiting/2, set_fields/2, index/3, indexed/2, establish/1, fit/3]).
 -export([reserved/1, removed/1, encode/5, encode_again/5, stored_due/1, mark_untidy/1]).
 -export([surely_fits/2, without_base/1, has_token/1, reloaded/1, has_unsaved_receipts/1]).
 -export([receipt/2, remember/3, forget/3, outbox/1, set_outbox/2, inbox/1, set_inbox/2]).
@@ -133,6 +133,11 @@ change({dumped, Dumped}, Before, #state{row = #{state := Stored, marks := Marks}
         false -> {changed, State#state{row = Changed}}
     end.
 
+%% @doc Makes the result of `init/1' a state to store.  Any other state keeps its expiry.
+-spec establish(state()) -> state().
+establish(#state{row = #{marks := Marks} = Row} = State) ->
+    State#state{row = Row#{marks := maps:without([blank, kept], Marks)}}.
+
 -spec set_fields(fields(), state()) -> state().
 set_fields(Fields, State) ->
     State#state{fields = Fields}.
@@ -233,6 +238,7 @@ patch_or_fit(Row, Receipts, #{state_bytes_max := Max} = Config, Base) ->
             end
     end.
 
+%% @doc Encodes a row, if it is within the type's limits.
 -spec fit(holt_entity_row:row(), receipts(), config()) -> {ok, binary()} | {error, too_large()}.
 fit(#{outbox := Outbox} = Row, Receipts, #{state_bytes_max := Max} = Config) ->
     MayFit = holt_entity_outbox:bytes(Outbox) < Max,

@@ -135,6 +135,8 @@ read_columns(#{read := keys} = Query) ->
     ["CASE WHEN " ?MAY_BE_BLANK " OR ", may_expire(Query), " THEN data ELSE '' END"];
 read_columns(#{read := data}) ->
     "data";
+read_columns(#{read := tokens}) ->
+    "data, token, ''";
 read_columns(#{read := versions}) ->
     "data, token, coalesce(fields::text, '')".
 

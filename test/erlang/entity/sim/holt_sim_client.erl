@@ -8,7 +8,7 @@
 
 -import(holt_sim, [at/3, between/2, fetch/2, one_of/1, update/3]).
 
--include("entity/core/holt_entity.hrl").
+-include("holt_sim.hrl").
 
 -define(CALL_MS, 5000).
 -define(NEVER_MS, (1 bsl 32)).
@@ -43,7 +43,14 @@ act(info, _Node, Entity) ->
     holt_sim_entity:post(holt_sim_entity:place(Entity), {request, Request});
 act(other, Node, Entity) ->
     Deletes = [one_of([delete, erase]) || holt_sim:setting(deletes)],
-    act(one_of([stop, fire_alarm, by_pid | Deletes]), Node, Entity);
+    act(one_of([stop, fire_alarm, by_pid, rewrite | Deletes]), Node, Entity);
+%% The migration changes nothing, so the rules notice if it overwrites a later state.
+act(rewrite, Node, Entity) ->
+    #state{value = Value} = holt_sim_states:stored(Entity),
+    Read = {map_get(version, holt_sim:setting(config)), holt_sim_handler:dump(Value)},
+    Rewrite = #{from => Read, to => Read, fields => holt_sim_handler:fields(Value)},
+    Ask = fun() -> call(Node, Entity, #request{operation = {rewrite, Rewrite}}, fun ignore/1) end,
+    at(one_of([0, 5, 300, 3000]), Node, Ask);
 act(erase, Node, Entity) ->
     holt_sim_erasure:start(Node, Entity);
 act(by_pid, Node, Entity) ->

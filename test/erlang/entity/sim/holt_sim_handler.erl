@@ -3,7 +3,7 @@
 %% its handler does each time.  A value is 0, or the key of the result that has made it.
 -module(holt_sim_handler).
 
--export([new_message/0, alarm_keys/0, run/2, load/1, fields/1]).
+-export([new_message/0, alarm_keys/0, run/2, dump/1, load/1, fields/1]).
 
 -import(holt_sim, [between/2, chance/1, one_of/1, setting/1]).
 
@@ -37,7 +37,7 @@ script(Depth) ->
         violates => holt_sim_constraint:draw(),
         defers => chance(setting(defers)),
         answers => chance(30),
-        then => one_of([stop, hibernate, grow, unindexable | lists:duplicate(17, none)])
+        then => one_of([stop, hibernate, grow, unindexable, save, save | lists:duplicate(15, none)])
     }.
 
 alarm_keys() ->
@@ -142,7 +142,7 @@ play(Id, #{deletes := Deletes} = Script, #run{callback = Callback} = Run, Copy) 
     Actions =
         [{continue, Message} || Message <- Continued] ++
             lists:map(fun action/1, Alarms) ++
-            [hibernate || map_get(then, Script) =:= hibernate],
+            [Then || #{then := Then} <- [Script], Then =:= hibernate orelse Then =:= save],
     [
         holt_sim_entity:post(Copy, {request, #request{operation = {info, message(Later)}}})
      || Later <- map_get(infos, Script)

@@ -82,7 +82,7 @@ accepted(#result{id = Id, key = Key, value = Value} = Result, Copy, Effects) ->
     Deletes = Result#result.deletes orelse get({is_deleted, Copy}) =:= true,
     Deletes andalso put({is_deleted, Copy}, true),
     After = next(Result#result{deletes = Deletes}, Before, unix_ms(Copy)),
-    HasChanged = Deletes orelse After =/= Before,
+    HasChanged = Deletes orelse After =/= Before orelse has_save(Result),
     Writes = [Job || {store, #job{operation = Operation} = Job, _} <- Effects, is_write(Operation)],
     HasCasts = [x || {store, _, Releases} <- Effects, {_, {parcel, _}} <- Releases] =/= [],
     Change = {Result#result{deletes = Deletes}, Before, After#state{key = Key}},
@@ -101,13 +101,18 @@ accepted(#result{id = Id, key = Key, value = Value} = Result, Copy, Effects) ->
 
 next(#result{deletes = true}, _Before, _Now) ->
     #state{};
-next(#result{fired = Fired, value = Value, alarms = Actions}, Before, Now) ->
+next(#result{fired = Fired, value = Value, alarms = Actions} = Result, Before, Now) ->
+    IsFirstSave = Before#state.changed_ms =:= none andalso has_save(Result),
     Set = fun({Key, Action}, Alarms) -> alarm(Key, Action, Alarms, Now) end,
     Alarms = lists:foldl(Set, maps:remove(Fired, Before#state.alarms), Actions),
     case Before#state{value = Value, alarms = Alarms} of
-        Before -> Before;
+        Before when not IsFirstSave -> Before;
         Changed -> Changed#state{changed_ms = Now}
     end.
+
+%% The action `save' needs a write.  It stores the result of `init/1', and postpones no expiry.
+has_save(#result{id = Id}) ->
+    map_get(then, get({script, Id})) =:= save.
 
 alarm(Key, cancel, Alarms, _Now) -> maps:remove(Key, Alarms);
 alarm(Key, {in, Ms, Id}, Alarms, Now) -> alarm(Key, {at, Now + Ms, Id}, Alarms, Now);
