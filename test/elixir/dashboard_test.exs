@@ -41,10 +41,10 @@ defmodule Holt.DashboardTest do
     ])
 
     await(a, "instances", [
-      "Lab.Mailer | entity type | active 4, down 0 | #{a}: 3 #{b}: 1",
-      ":report | singleton | running 1, down 0 | #{node(report)}: 1",
-      "Lab.Dynamic | supervisor | running 0, down 1 | ",
-      "Lab.Unique | supervisor | running 1, down 1 | #{b}: 1"
+      "Lab.Mailer | entity type | active 4, down 0 | #{a}: 3 #{b}: 1 | memory",
+      ":report | singleton | running 1, down 0 | #{node(report)}: 1 | ",
+      "Lab.Dynamic | supervisor | running 0, down 1 |  | ",
+      "Lab.Unique | supervisor | running 1, down 1 | #{b}: 1 | "
     ])
 
     assert Test.call(a, Operator, :overview, []) =~ "#{b} is not ready: 2 of the 3 required"

@@ -44,7 +44,7 @@ defmodule Holt.OverviewTest do
     member | state
     #{a} | up
     #{b} | up
-    Lab.Tally (entity type): active 5, down 0
+    Lab.Tally (entity type): active 5, down 0; stored in memory
     member | state | active | down
     #{a} | up | 5 | 0
     #{b} | up | 0 | 0
@@ -138,7 +138,7 @@ defmodule Holt.OverviewTest do
     [a, b] = Lab.Shared.start(children: [singleton])
 
     await_lines(a, [
-      ":job (singleton with a lease): running 0",
+      ":job (singleton with a lease): running 0; stored in Lab.Lease",
       "down: no member that answers holds the lease; the store or the child may fail"
     ])
 
