@@ -769,21 +769,12 @@ read(Module, {Function, Arguments}, Callbacks, Read) ->
     case running(Module) of
         #{store := Store} = Config ->
             case {holt_entity_store:offers(Callbacks, Store), holt_hosting:is_call_only(Module)} of
-                {ok, false} -> read_here(holt_entity_config:current(Module), Read);
+                {ok, false} -> holt_entity_pages:run(holt_entity_config:current(Module), Read);
                 {ok, true} -> holt_entity_remote:read(Config, Function, Arguments);
                 {Invalid, _} -> Invalid
             end;
         Invalid ->
             Invalid
-    end.
-
--spec read_here(holt_entity_config:config(), Read) -> holt_target:result() when
-    Read :: fun((holt_entity_pages:config()) -> holt_target:result()).
-read_here(#{host := Host} = Config, Read) ->
-    case holt_store_check:await_first(Host) of
-        {refused, Reason} -> {exit, {store_error, Reason}};
-        {unfit, {rows_hidden, _Table} = Reason} -> {exit, {store_error, Reason}};
-        _ -> holt_entity_pages:run(Config, Read)
     end.
 
 %% A call-only node may have newer code than the member that works for it.

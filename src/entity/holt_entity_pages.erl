@@ -24,10 +24,13 @@
 %% @doc Runs a function that uses this module, and returns a failure of the store as its result.
 -spec run(holt_entity_config:config(), fun((config()) -> holt_target:result())) ->
     holt_target:result().
-run(#{store := Store} = Config, Read) ->
+run(#{store := Store, host := Host} = Config, Read) ->
     Own = holt_entity_sandbox:store(holt_entity_sandbox:scope(Config, []), Store),
     try
-        Read(Config#{store := Own, prefix => holt_entity_sandbox:key_prefix(Config)})
+        case holt_store_check:before_read(Host) of
+            ok -> Read(Config#{store := Own, prefix => holt_entity_sandbox:key_prefix(Config)});
+            {error, Refusal} -> {exit, {store_error, Refusal}}
+        end
     catch
         throw:{?MODULE, Reason} -> {exit, {store_error, Reason}}
     end.

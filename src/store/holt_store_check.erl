@@ -10,7 +10,7 @@
 
 -behaviour(gen_server).
 
--export([subscribe/2, verdict/1, await_first/1, await/2]).
+-export([subscribe/2, verdict/1, before_read/1, await/2]).
 %% For holt_store_probe, and for other nodes
 -export([lineage/2, store/1, announced/2]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
@@ -83,7 +83,29 @@ verdict(Subject) ->
         none -> passed
     end.
 
-%% @doc Like {@link verdict/1}, but waits while the first check is under way.
+%% @doc Returns an error if a query would read other rows than the cluster's, or find none because
+%% they are hidden.  The query reports any other failure itself.
+-spec before_read(subject()) -> ok | {error, Reason :: term()}.
+before_read(Subject) ->
+    case {await_first(Subject), find(Subject)} of
+        {{refused, Reason}, _} -> {error, Reason};
+        {{unfit, {rows_hidden, _Table} = Reason}, _} -> {error, Reason};
+        {_, #subscriber{config = #{store_check := true}} = Found} -> check_policy(Found);
+        _NotChecked -> ok
+    end.
+
+%% The policy may have changed since the survey.
+-spec check_policy(#subscriber{}) -> ok | {error, Reason :: term()}.
+check_policy(#subscriber{config = #{store := Store}} = Subscriber) ->
+    HasPolicy = holt_entity_store:has_row_security(Store),
+    case HasPolicy andalso holt_entity_store:check_policy(Store, read) of
+        {error, {rows_hidden, _Table} = Reason} ->
+            ok = cast(Subscriber, doubt),
+            {error, Reason};
+        _ ->
+            ok
+    end.
+
 -spec await_first(subject()) -> holt_store_lineage:verdict().
 await_first(Subject) ->
     Try = fun() ->
@@ -271,7 +293,7 @@ most_patient(Group) ->
 fitness({ok, #{version := 1, table := Table}}, #{index := true}) ->
     {unfit, {table_needs_version_2, Table}};
 fitness({ok, #{has_row_security := true}}, #{store := Store, store_check := true}) ->
-    case holt_entity_store:check_policy(Store) of
+    case holt_entity_store:check_policy(Store, update) of
         ok -> ok;
         {error, {rows_hidden, _Table} = Reason} -> {unfit, Reason};
         {error, Reason} -> {failed, Reason}

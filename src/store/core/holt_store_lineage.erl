@@ -35,8 +35,8 @@
 %% `none': the peer has no lineage, or one of the stores takes no probe.  `silent': no evidence yet.
 -type answer() :: {same | other, lineage()} | none | silent.
 -type table() :: ok | {failed | unfit, Reason :: term()}.
-%% `forget': a node has connected, disconnected or got a lineage.  `doubt': a load has found the
-%% rows hidden.
+%% `forget': a node has connected, disconnected or got a lineage.  `doubt': a load or a query has
+%% found the rows hidden.
 -type event() ::
     {surveyed, table()}
     | {asked, [{node(), lineage() | none | silent}]}

@@ -51,7 +51,7 @@ acquire(#{placeholder := Blank} = Handle, Calls) ->
 -spec unless_hidden(handle(), Found) -> Found when Found :: #{key() => found()}.
 unless_hidden(Handle, #{{<<>>, <<>>} := _} = Found) when not is_map_key(is_sandbox, Handle) ->
     Missing = [Key || {Key, missing} <- maps:to_list(Found)],
-    Check = fun(Kind, AnyKey) -> holt_postgres_probe:check_policy(Handle, Kind, AnyKey) end,
+    Check = fun(Kind, AnyKey) -> holt_postgres_probe:check_load(Handle, Kind, AnyKey) end,
     ByKind = maps:map(Check, maps:from_list(Missing)),
     Failed = [{Key, Its} || {Kind, _} = Key <- Missing, Its <- [map_get(Kind, ByKind)], Its =/= ok],
     maps:merge(Found, maps:from_list(Failed));

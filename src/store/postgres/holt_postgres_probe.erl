@@ -3,7 +3,7 @@
 %% @doc The statements of {@link holt_store_check}.  They are rare, and so are not kept prepared.
 -module(holt_postgres_probe).
 
--export([survey/1, put/3, delete/2, check_policy/1, check_policy/3]).
+-export([survey/1, put/3, delete/2, check_policy/2, check_load/3]).
 
 -export_type([survey/0]).
 
@@ -72,14 +72,19 @@ delete(#{quoted_table := Table} = Handle, Key) ->
         {error, Reason} -> {error, Reason}
     end.
 
-%% @doc Checks that row-level security lets this role read and update the rows of the handle's kind.
--spec check_policy(handle()) -> ok | {error, term()}.
-check_policy(#{kind := Kind} = Handle) ->
-    try_row(Handle, Kind, holt_entity_key:encode('$holt_check'), " FOR KEY SHARE SKIP LOCKED").
+%% @doc Checks that row-level security lets this role read, or also update, the rows of the handle's
+%% kind.  Only a lock applies the policy for updates.
+-spec check_policy(handle(), read | update) -> ok | {error, term()}.
+check_policy(#{kind := Kind} = Handle, Access) ->
+    Key = holt_entity_key:encode('$holt_check'),
+    case Access of
+        read -> try_row(Handle, Kind, Key, "");
+        update -> try_row(Handle, Kind, Key, " FOR KEY SHARE SKIP LOCKED")
+    end.
 
 %% @doc Checks that a load has not missed a row because row-level security hides its kind.
--spec check_policy(handle(), Kind :: binary(), holt_store:key()) -> ok | {error, term()}.
-check_policy(Handle, Kind, Key) ->
+-spec check_load(handle(), Kind :: binary(), holt_store:key()) -> ok | {error, term()}.
+check_load(Handle, Kind, Key) ->
     try_row(Handle, Kind, Key, "").
 
 %% Any visible row of the kind is proof.  Without one, the statement inserts a row and reads it

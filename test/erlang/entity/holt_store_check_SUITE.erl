@@ -165,7 +165,12 @@ hidden_rows_are_not_taken_for_missing(Config) ->
     ?assertEqual([1, 2], add(A, [1, 2])),
     sql(Config, "DELETE FROM holt_store"),
     ?assertEqual(#{}, call(A, holt_entity, call, [?E, 3, get])),
-    ?assertEqual([], sql(Config, "SELECT key FROM holt_store")).
+    ?assertEqual([], sql(Config, "SELECT key FROM holt_store")),
+
+    %% No load has to come before a query.
+    ?assertEqual([1], add(A, [4])),
+    [sql(Config, ["DROP POLICY ", Policy, " ON holt_store"]) || Policy <- ["own", "reads"]],
+    ?assertExit({{store_error, Hidden}, _}, call(A, holt_entity, migrate_all, [?E])).
 
 node_without_the_migration_takes_no_entities(Config) ->
     Type = holt_ct_lot,
