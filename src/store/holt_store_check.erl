@@ -18,6 +18,8 @@
 -export_type([subject/0, config/0]).
 
 -define(NO_SERVER_MS, 100).
+-define(ASK_MS, 1000).
+-define(FIRST_ASK_MS, 5000).
 -define(AWAIT_MS, 10000).
 
 %% The registered name of a type's host or of a singleton's lease process, the same on every node.
@@ -272,12 +274,21 @@ perform(survey, Group) ->
     Survey = holt_entity_store:survey(most_patient(Group)),
     [{surveyed, fitness(Survey, Config)} || #subscriber{config = Config} <- Group];
 perform({ask, Nodes}, Group) ->
-    Answers = holt_store_probe:ask(Nodes, subjects(Group)),
+    Ms = lists:max(lists:map(fun ask_ms/1, Group)),
+    Answers = holt_store_probe:ask(Nodes, subjects(Group), Ms),
     [{asked, map_get(Subject, Answers)} || Subject <- subjects(Group)];
 perform({compare, Nodes}, Group) ->
     case holt_store_probe:compare(most_patient(Group), Nodes, subjects(Group)) of
         {error, Reason} -> [{compared, {error, Reason}} || _ <- Group];
         Answers -> [{compared, map_get(Subject, Answers)} || Subject <- subjects(Group)]
+    end.
+
+%% A new node can wait for a busy peer.  One that has passed holds up its activations meanwhile.
+-spec ask_ms(#subscriber{}) -> pos_integer().
+ask_ms(Subscriber) ->
+    case lineage(Subscriber) of
+        none -> ?FIRST_ASK_MS;
+        _Passed -> ?ASK_MS
     end.
 
 -spec subjects([#subscriber{}]) -> [subject()].

@@ -10,13 +10,13 @@
 %% its own value afterwards.  No key is used twice, so a repeated or late statement changes nothing.
 -module(holt_store_probe).
 
--export([ask/2, compare/3]).
+-export([ask/3, compare/3]).
 %% For other nodes
 -export([lineages/2, find/3]).
 
--define(ASK_MS, 1000).
 %% A peer whose store hangs delays a deploy for no longer than this.
 -define(FIND_MS, 5000).
+-define(LOOK_MS, 4000).
 
 -define(OF_ASKER, <<"asker">>).
 -define(OF_PEER, <<"peer">>).
@@ -27,9 +27,9 @@
 -type answers(Answer) :: #{subject() => [{node(), Answer}]}.
 
 %% @doc Returns the lineages of peers.
--spec ask([node()], [subject()]) -> answers(lineage() | none | silent).
-ask(Nodes, Subjects) ->
-    Replies = holt_remote:multicall(Nodes, ?MODULE, lineages, [node(), Subjects], ?ASK_MS),
+-spec ask([node()], [subject()], Ms :: pos_integer()) -> answers(lineage() | none | silent).
+ask(Nodes, Subjects, Ms) ->
+    Replies = holt_remote:multicall(Nodes, ?MODULE, lineages, [node(), Subjects], Ms),
     by_subject(fun as_lineage/1, Subjects, Replies).
 
 %% @doc Has peers look for a new probe.  The subjects share one table on this node.
@@ -61,10 +61,11 @@ confirm(Answers, Store, Key) ->
         _Lost -> {error, not_checked}
     end.
 
+%% A peer whose pool is busy for a moment must not let a node pass unchecked.
 -spec put_probe(store(), Key :: binary(), Value :: binary()) ->
     same | other | unsupported | {error, term()}.
 put_probe(Store, Key, Value) ->
-    case holt_entity_store:call(Store, put_probe, [Key, Value]) of
+    case holt_entity_store:call_repeatedly(Store, put_probe, [Key, Value]) of
         {ok, ?OF_ASKER} -> same;
         {ok, _Other} -> other;
         {error, unsupported} -> unsupported;
@@ -123,7 +124,7 @@ find(Asker, Subjects, Key) ->
     Look = fun(Group) -> look(holt_entity_store:most_patient([S || {_, _, S} <- Group]), Key) end,
     Found = [
         {Subject, {Result, Lineage}}
-     || {Group, Result} <- holt_parallel:map(Look, Groups, ?FIND_MS - ?ASK_MS),
+     || {Group, Result} <- holt_parallel:map(Look, Groups, ?LOOK_MS),
         {Subject, Lineage, _Store} <- Group
     ],
     maps:merge(Lineages, maps:from_list(Found)).

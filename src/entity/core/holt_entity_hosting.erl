@@ -253,6 +253,9 @@ gate([], #hosting{view = #{has_quorum := false}}) ->
     closed;
 gate([], #hosting{view = #{own := #{weight := 0}}}) ->
     closed;
+%% A peer that is drained or has lost its store may yet show that this member has other rows.
+gate([], #hosting{view = #{rows := pending, peers := [_ | _]}}) ->
+    pending;
 gate([], #hosting{view = #{id := Id}, number = Number, synchronized = Number} = Hosting) ->
     case Hosting#hosting.lacks_since =/= none andalso has_able_peer(Hosting) of
         true -> pending;

@@ -26,6 +26,7 @@ all() ->
     ] ++
         holt_ct:extended([
             node_that_connects_late_is_refused,
+            drained_and_busy_peer_still_refuses,
             option_admits_a_deliberate_move,
             refusal_waits_for_evidence,
             probe_that_a_failover_has_lost_is_no_evidence,
@@ -88,6 +89,19 @@ node_that_connects_late_is_refused(Config) ->
     await_readiness(refused_by(A), New),
     await_equal(false, fun() -> call(New, erlang, is_process_alive, [Copy]) end),
     await_readiness(ok, A).
+
+drained_and_busy_peer_still_refuses(Config) ->
+    #{nodes := [A], cluster := Cluster} = cluster(1, children(Config, holt_store, #{})),
+    await_readiness(ok, A),
+    ok = call(A, holt_cluster, attributes, [?E, #{weight => 0}]),
+    ok = call(A, ?MODULE, drop_first_probes, [12]),
+    New = holt_test:add_node(Cluster, #{children => children(Config, staging, #{})}),
+    ?assertExit({no_node_available, _}, call(New, holt_entity, call, [?E, 1, get, 3000])),
+    await_readiness(refused_by(A), New).
+
+drop_first_probes(Count) ->
+    Seen = atomics:new(1, []),
+    before_probes(fun() -> atomics:add_get(Seen, 1, 1) > Count orelse error(none_available) end).
 
 option_admits_a_deliberate_move(Config) ->
     #{nodes := [A], cluster := Cluster} = cluster(1, children(Config, holt_store, #{})),
