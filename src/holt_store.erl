@@ -58,14 +58,15 @@
 %%
 %% == Callbacks for the store check ==
 %%
-%% With these two, a store opts in to the option `store_check', which refuses a node whose rows
+%% With these three, a store opts in to the option `store_check', which refuses a node whose rows
 %% differ from its peers'. A new node stores a <em>probe</em>, and its peers look for it. Keep the
 %% probes in the same database as the rows, but apart from them.
 %%
 %% <ul>
-%% <li>`put_probe(Handle, Key, Value)' stores the value unless the key has one, and returns
-%%     `{ok, Stored}' with the value that the key then has. After `{error, unsupported}' the node
-%%     passes unchecked.</li>
+%% <li>`put_probe(Handle, Key)' stores a probe and returns `ok'. After `{error, unsupported}' the
+%%     node passes unchecked.</li>
+%% <li>`find_probe(Handle, Key)' returns `{ok, IsFound}', or an error if it reads a replica that
+%%     may lag.</li>
 %% <li>`delete_probe(Handle, Key)' removes a probe, if it exists, and returns `ok'.</li>
 %% </ul>
 %%
@@ -206,11 +207,11 @@
 -callback release(handle()) -> ok | {error, term()}.
 -callback batch(handle(), operation(), Calls :: [[term()], ...]) -> Results :: [term()].
 -callback classify(handle(), Reason :: term()) -> error_class().
--callback put_probe(handle(), Key :: binary(), Value :: binary()) ->
-    {ok, Stored :: binary()} | {error, term()}.
+-callback put_probe(handle(), Key :: binary()) -> ok | {error, term()}.
+-callback find_probe(handle(), Key :: binary()) -> {ok, boolean()} | {error, term()}.
 -callback delete_probe(handle(), Key :: binary()) -> ok | {error, term()}.
 
--optional_callbacks([put_probe/3, delete_probe/2]).
+-optional_callbacks([put_probe/2, find_probe/2, delete_probe/2]).
 -optional_callbacks([list/3, peek/2, child_specs/1, release/1, batch/3, classify/2]).
 -optional_callbacks([save/6, select/2, reindex/2]).
 

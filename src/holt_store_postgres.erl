@@ -39,7 +39,7 @@
 
 -export([schema/0, schema/1, index/1, index/2]).
 -export([init/2, acquire/3, save/5, renew/4, delete/3, due/4, batch/3, classify/2]).
--export([put_probe/3, delete_probe/2]).
+-export([put_probe/2, find_probe/2, delete_probe/2]).
 -export([list/3, peek/2, save/6, select/2, reindex/2]).
 
 -type handle() :: holt_postgres_query:handle().
@@ -250,6 +250,7 @@ due(Handle, Now, After, Max) ->
     {ok, [{holt_store:key(), holt_store:due()}]} | {error, term()}.
 list(Handle, After, Max) ->
     case query(Handle, list, [After, Max]) of
+        {ok, []} -> holt_postgres_policy:unless_hidden({ok, []}, Handle);
         {ok, Rows} -> {ok, lists:map(fun listed/1, Rows)};
         Error -> Error
     end.
@@ -264,7 +265,7 @@ peek(#{placeholder := Placeholder} = Handle, Key) ->
     case query(Handle, peek, [Key]) of
         {ok, [[Placeholder]]} -> {ok, none};
         {ok, [[Data]]} when is_binary(Data) -> {ok, Data};
-        {ok, []} -> {ok, none};
+        {ok, []} -> holt_postgres_policy:unless_hidden({ok, none}, Handle);
         Other -> holt_postgres_query:failure(Other)
     end.
 
@@ -285,9 +286,14 @@ batch(#{kind := Kind} = Handle, Operation, Calls) ->
     holt_postgres_batch:run(Handle, Operation, [[{Kind, Key} | Rest] || [Key | Rest] <- Calls]).
 
 %% @private
--spec put_probe(handle(), Key :: binary(), Value :: binary()) -> {ok, binary()} | {error, term()}.
-put_probe(Handle, Key, Value) ->
-    holt_postgres_probe:put(Handle, Key, Value).
+-spec put_probe(handle(), Key :: binary()) -> ok | {error, term()}.
+put_probe(Handle, Key) ->
+    holt_postgres_probe:put(Handle, Key).
+
+%% @private
+-spec find_probe(handle(), Key :: binary()) -> {ok, boolean()} | {error, term()}.
+find_probe(Handle, Key) ->
+    holt_postgres_probe:find(Handle, Key).
 
 %% @private
 -spec delete_probe(handle(), Key :: binary()) -> ok | {error, term()}.

@@ -27,9 +27,9 @@
 run(#{store := Store, host := Host} = Config, Read) ->
     Own = holt_entity_sandbox:store(holt_entity_sandbox:scope(Config, []), Store),
     try
-        case holt_store_check:before_read(Host) of
-            ok -> Read(Config#{store := Own, prefix => holt_entity_sandbox:key_prefix(Config)});
-            {error, Refusal} -> {exit, {store_error, Refusal}}
+        case holt_store_check:await_first(Host) of
+            {refused, Why} -> {exit, {store_error, Why}};
+            _ -> Read(Config#{store := Own, prefix => holt_entity_sandbox:key_prefix(Config)})
         end
     catch
         throw:{?MODULE, Reason} -> {exit, {store_error, Reason}}

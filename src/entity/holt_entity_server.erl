@@ -126,11 +126,13 @@ become(Name, Id, Check, Caller, Parent) ->
     _ = process_flag(trap_exit, true),
     %% Only the first heap is large.
     _ = process_flag(min_heap_size, element(2, erlang:system_info(min_heap_size))),
+    %% The gate and the load take account of the changes until now.
+    ChangedMs = holt_news:changed_ms(Name),
     case enter(holt_entity_config:find(Name), Id, Check, Caller) of
         {entered, Holder} ->
             Parent ! {self(), {ok, Holder}},
             [Host | _] = get('$ancestors'),
-            holt_entity_loop:enter(Host, init(Name, Id));
+            holt_entity_loop:enter(Host, init(Name, Id, ChangedMs));
         {taken, Holder} ->
             refuse(Parent, {ok, Holder});
         Refusal ->
@@ -161,8 +163,8 @@ start(Name, Id) ->
 start_link(_Name, _Id) ->
     ignore.
 
--spec init(module(), Id :: term()) -> #data{}.
-init(Name, Id) ->
+-spec init(module(), Id :: term(), ChangedMs :: integer() | none) -> #data{}.
+init(Name, Id, ChangedMs) ->
     ok = holt_entity_context:assume(Name, Id),
     #{store := Shared} = Config = holt_entity_config:current(Name),
     Store = holt_entity_sandbox:store(Id, Shared),
@@ -184,6 +186,7 @@ init(Name, Id) ->
         profile = holt_entity_store:profile(Store),
         key = holt_entity_key:encode(Id),
         sandbox = Sandbox,
+        members_changed_ms = ChangedMs,
         survey_at = Ms
     },
     execute(Effects, Data).
@@ -419,7 +422,19 @@ observe(Now, #data{config = #{name := Name}, members_changed_ms = Known} = Befor
     Data = Before#data{observed_ms = Now#now.ms, load = unknown, has_spans = HasSpans},
     case holt_news:changed_ms(Name) of
         Ms when Ms =:= Known; Ms =:= none -> survey(Now, Data);
-        Ms -> survey(Now, step({members_changed, Ms}, Now, Data#data{members_changed_ms = Ms}))
+        Ms -> survey(Now, step({members_changed, Ms}, Now, meet_members(Ms, Data)))
+    end.
+
+%% A node that ran alone may have other rows than the cluster that it has just met.  The request
+%% at hand then goes to the entity's successor, as those in the mailbox do.  A machine that is
+%% waiting sees the change again afterwards.
+-spec meet_members(ChangedMs :: integer(), #data{}) -> #data{}.
+meet_members(Ms, #data{config = #{host := Host}, machine = Machine} = Data) ->
+    Met = Data#data{members_changed_ms = Ms},
+    case holt_entity_machine:awaits(Machine) =:= nothing andalso holt_store_check:await(Host) of
+        false -> Data;
+        {refused, _Reason} -> terminate({shutdown, process_redistribution}, Met);
+        _NoEvidence -> Met
     end.
 
 -spec with_load(#data{}) -> #data{}.

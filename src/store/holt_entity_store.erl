@@ -17,7 +17,7 @@
 -export([map/1, is_complete/1]).
 -export([call/3, call_repeatedly/3, check/3, claim/1, await_late_writes/2, release/1]).
 -export([offers_index/1, select/2, count/2, count_range/2, index/3]).
--export([survey/1, has_row_security/1, check_policy/2, describe/1, explain/1]).
+-export([survey/1, check_policy/1, describe/1, explain/1]).
 %% For the processes that the types of a store share
 -export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/2]).
 -export([checker/1]).
@@ -283,17 +283,10 @@ survey(#store{module = Module} = Store) when ?IS_POSTGRES(Module) ->
 survey(_Store) ->
     {ok, #{}}.
 
-%% @doc Returns what the last poll has found.
--spec has_row_security(store()) -> boolean().
-has_row_security(#store{module = Module, handle = #{facts := Facts}}) when ?IS_POSTGRES(Module) ->
-    holt_postgres_facts:has_row_security(Facts);
-has_row_security(_Store) ->
-    false.
-
-%% @doc Runs {@link holt_postgres_probe:check_policy/2}.
--spec check_policy(store(), read | update) -> ok | {error, term()}.
-check_policy(#store{module = Module} = Store, Access) when ?IS_POSTGRES(Module) ->
-    call_helper(holt_postgres_probe, check_policy, [Access], Store).
+%% @doc Runs {@link holt_postgres_policy:check/1}.
+-spec check_policy(store()) -> ok | {error, term()}.
+check_policy(#store{module = Module} = Store) when ?IS_POSTGRES(Module) ->
+    call_helper(holt_postgres_policy, check, [], Store).
 
 %% @doc Sends claims for the leases of one table, at once and only once.  Returns for each whether
 %% it was granted.
@@ -418,8 +411,9 @@ explain({table_needs_version_2, Table}) ->
 explain({other_rows, Node}) ->
     [
         ["this node has another database or table than ", atom_to_list(Node), ", which did not"],
-        " find a row that this one had written; correct the address and restart this node, or for",
-        " a deliberate move set the option store_check to false"
+        " find a row that this one had written; correct this node's address, or stop that node if",
+        " it has the wrong one, and then restart this node; for a deliberate move,",
+        " set the option store_check to false"
     ];
 explain({rows_hidden, Table}) ->
     [
@@ -623,8 +617,8 @@ checked(select, {ok, Rows} = Ok) when is_list(Rows) -> Ok;
 checked(reindex, {ok, Skipped} = Ok) when is_list(Skipped) -> Ok;
 checked(list, {ok, Rows} = Ok) when is_list(Rows) -> Ok;
 checked(peek, {ok, Data} = Ok) when is_binary(Data); Data =:= none -> Ok;
-checked(put_probe, {ok, Value} = Ok) when is_binary(Value) -> Ok;
-checked(delete_probe, ok) -> ok;
+checked(find_probe, {ok, IsFound} = Ok) when is_boolean(IsFound) -> Ok;
+checked(Function, ok) when Function =:= put_probe; Function =:= delete_probe -> ok;
 checked(Function, ok) when Function =:= renew; Function =:= delete; Function =:= release -> ok;
 checked(Function, Other) -> {error, {bad_return, Function, Other}}.
 

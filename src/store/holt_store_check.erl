@@ -10,7 +10,7 @@
 
 -behaviour(gen_server).
 
--export([subscribe/2, verdict/1, before_read/1, await/2]).
+-export([subscribe/2, verdict/1, await_first/1, await/1]).
 %% For holt_store_probe, and for other nodes
 -export([lineage/2, store/1, announced/2]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
@@ -53,7 +53,7 @@
 subscribe(_Subject, #{sandbox := true}) ->
     ok;
 subscribe(Subject, #{store := Store} = Config) ->
-    case holt_entity_store:offers([{put_probe, 3}, {delete_probe, 2}], Store) of
+    case holt_entity_store:offers([{put_probe, 2}, {find_probe, 2}, {delete_probe, 2}], Store) of
         ok -> join(Subject, maps:with([name, store, store_check, index], Config));
         {invalid, _} -> ok
     end.
@@ -85,29 +85,7 @@ verdict(Subject) ->
         none -> passed
     end.
 
-%% @doc Returns an error if a query would read other rows than the cluster's, or find none because
-%% they are hidden.  The query reports any other failure itself.
--spec before_read(subject()) -> ok | {error, Reason :: term()}.
-before_read(Subject) ->
-    case {await_first(Subject), find(Subject)} of
-        {{refused, Reason}, _} -> {error, Reason};
-        {{unfit, {rows_hidden, _Table} = Reason}, _} -> {error, Reason};
-        {_, #subscriber{config = #{store_check := true}} = Found} -> check_policy(Found);
-        _NotChecked -> ok
-    end.
-
-%% The policy may have changed since the survey.
--spec check_policy(#subscriber{}) -> ok | {error, Reason :: term()}.
-check_policy(#subscriber{config = #{store := Store}} = Subscriber) ->
-    HasPolicy = holt_entity_store:has_row_security(Store),
-    case HasPolicy andalso holt_entity_store:check_policy(Store, read) of
-        {error, {rows_hidden, _Table} = Reason} ->
-            ok = cast(Subscriber, doubt),
-            {error, Reason};
-        _ ->
-            ok
-    end.
-
+%% @doc Like {@link verdict/1}, but waits while the first check is under way.
 -spec await_first(subject()) -> holt_store_lineage:verdict().
 await_first(Subject) ->
     Try = fun() ->
@@ -118,29 +96,24 @@ await_first(Subject) ->
     end,
     holt_wait:until([{?MODULE, Subject}], Try, holt_deadline:new(?AWAIT_MS), pending).
 
-%% @doc Waits until the verdict of a subject that has passed takes these members into account.  It
-%% may have passed alone, before its node connected.
--spec await(subject(), Members :: [node()]) -> ok.
-await(Subject, Nodes) ->
-    Try = fun() ->
-        case find(Subject) of
-            #subscriber{config = #{store_check := true}} = Found -> has_met(Nodes, Found);
-            _NotCompared -> ok
-        end
-    end,
-    holt_wait:until([{?MODULE, Subject}], Try, holt_deadline:new(?AWAIT_MS), ok).
+%% @doc Like {@link verdict/1}, but a subject that has passed first waits to hear from each new
+%% peer.  It may have passed alone, before its node connected.
+-spec await(subject()) -> holt_store_lineage:verdict().
+await(Subject) ->
+    Try = fun() -> if_met(find(Subject)) end,
+    holt_wait:until([{?MODULE, Subject}], Try, holt_deadline:new(?AWAIT_MS), passed).
 
 %% The server knows of each new connection, but not of a change of the member list.
--spec has_met([node()], #subscriber{}) -> ok | again.
-has_met(Nodes, #subscriber{state = State} = Subscriber) ->
-    Unmet = Nodes -- holt_store_lineage:met(State),
-    IsAwaited = fun(Node) -> lists:member(Node, peers(Subscriber)) end,
-    case holt_store_lineage:verdict(State) =:= passed andalso lists:any(IsAwaited, Unmet) of
-        true ->
+-spec if_met(#subscriber{} | none) -> holt_store_lineage:verdict() | again.
+if_met(none) ->
+    passed;
+if_met(#subscriber{state = State} = Subscriber) ->
+    case {holt_store_lineage:verdict(State), peers(Subscriber) -- holt_store_lineage:met(State)} of
+        {passed, [_ | _]} ->
             ok = cast(Subscriber, work),
             again;
-        false ->
-            ok
+        {Verdict, _Unmet} ->
+            Verdict
     end.
 
 %% @doc Returns what to answer a peer.  One that is no member has to ask again, since the member
@@ -230,7 +203,7 @@ handle_cast(_Work, Data) ->
 handle_info(timeout, Data) ->
     work(Data);
 handle_info({Change, Node}, Data) when Change =:= nodeup; Change =:= nodedown ->
-    {noreply, step_all({forget, Node}, Data), 0};
+    {noreply, step_all({connection, Node}, Data), 0};
 handle_info({'DOWN', _Monitor, process, Pid, _Reason}, #data{subscribers = Subscribers} = Data) ->
     ok = holt_node_facts:forget({?MODULE, Pid}, holt_node_facts:get({?MODULE, Pid})),
     case maps:remove(Pid, Subscribers) of
@@ -304,7 +277,7 @@ most_patient(Group) ->
 fitness({ok, #{version := 1, table := Table}}, #{index := true}) ->
     {unfit, {table_needs_version_2, Table}};
 fitness({ok, #{has_row_security := true}}, #{store := Store, store_check := true}) ->
-    case holt_entity_store:check_policy(Store, update) of
+    case holt_entity_store:check_policy(Store) of
         ok -> ok;
         {error, {rows_hidden, _Table} = Reason} -> {unfit, Reason};
         {error, Reason} -> {failed, Reason}

@@ -2,12 +2,9 @@
 %% @private
 %% @doc Finds out whether peers have the same rows as this node, for {@link holt_store_check}.
 %%
-%% This node stores a <em>probe</em> under a random key.  A peer then tries to store another value
-%% under that key, and gets back the one that is there.  A mere read would not do: a peer that is
-%% still connected to a standby, or has lost its privileges, would find nothing.
-%%
-%% A failover may have lost the probe in between.  So a miss counts only if this node still finds
-%% its own value afterwards.  No key is used twice, so a repeated or late statement changes nothing.
+%% This node stores a <em>probe</em> under a random key, and each peer looks for it through its own
+%% connections.  A failover may have lost the probe in between, so a miss counts only if this node
+%% still finds it afterwards.  No key is used twice, so a repeated or late statement does no harm.
 -module(holt_store_probe).
 
 -export([ask/3, compare/3]).
@@ -17,9 +14,6 @@
 %% A peer whose store hangs delays a deploy for no longer than this.
 -define(FIND_MS, 5000).
 -define(LOOK_MS, 4000).
-
--define(OF_ASKER, <<"asker">>).
--define(OF_PEER, <<"peer">>).
 
 -type subject() :: holt_store_check:subject().
 -type store() :: holt_entity_store:store().
@@ -37,45 +31,38 @@ ask(Nodes, Subjects, Ms) ->
     answers(holt_store_lineage:answer()) | {error, Reason :: term()}.
 compare(Store, Nodes, Subjects) ->
     Key = erlang:md5(term_to_binary({make_ref(), os:system_time()})),
-    case put_probe(Store, Key, ?OF_ASKER) of
-        same ->
+    case holt_entity_store:call(Store, put_probe, [Key]) of
+        ok ->
             Arguments = [node(), Subjects, Key],
             Replies = holt_remote:multicall(Nodes, ?MODULE, find, Arguments, ?FIND_MS),
             Result = confirm(by_subject(fun as_answer/1, Subjects, Replies), Store, Key),
-            ok = delete_probe(Store, Key),
+            _OkOrLeftBehind = holt_entity_store:call(Store, delete_probe, [Key]),
             Result;
+        {error, unsupported} ->
+            maps:from_keys(Subjects, [{Node, none} || Node <- Nodes]);
         {error, Reason} ->
-            {error, Reason};
-        _Unsupported ->
-            maps:from_keys(Subjects, [{Node, none} || Node <- Nodes])
+            {error, Reason}
     end.
 
 -spec confirm(Answers, store(), Key :: binary()) -> Answers | {error, term()} when
     Answers :: answers(holt_store_lineage:answer()).
 confirm(Answers, Store, Key) ->
     Misses = [Node || OfOne <- maps:values(Answers), {Node, {other, _}} <- OfOne],
-    case Misses =/= [] andalso put_probe(Store, Key, ?OF_PEER) of
+    case Misses =/= [] andalso look(Store, Key) of
         false -> Answers;
         same -> Answers;
         {error, Reason} -> {error, Reason};
-        _Lost -> {error, not_checked}
+        other -> {error, not_checked}
     end.
 
 %% A peer whose pool is busy for a moment must not let a node pass unchecked.
--spec put_probe(store(), Key :: binary(), Value :: binary()) ->
-    same | other | unsupported | {error, term()}.
-put_probe(Store, Key, Value) ->
-    case holt_entity_store:call_repeatedly(Store, put_probe, [Key, Value]) of
-        {ok, ?OF_ASKER} -> same;
-        {ok, _Other} -> other;
-        {error, unsupported} -> unsupported;
+-spec look(store(), Key :: binary()) -> same | other | {error, term()}.
+look(Store, Key) ->
+    case holt_entity_store:call_repeatedly(Store, find_probe, [Key]) of
+        {ok, true} -> same;
+        {ok, false} -> other;
         {error, Reason} -> {error, Reason}
     end.
-
--spec delete_probe(store(), Key :: binary()) -> ok.
-delete_probe(Store, Key) ->
-    _OkOrLeftBehind = holt_entity_store:call(Store, delete_probe, [Key]),
-    ok.
 
 -spec by_subject(fun((term()) -> Answer), [subject()], [{node(), holt_remote:answer()}]) ->
     answers(Answer).
@@ -97,7 +84,7 @@ as_lineage(_Other) -> silent.
 -spec as_answer(term()) -> holt_store_lineage:answer().
 as_answer({same, {Ms, _}} = Answer) when is_integer(Ms) -> Answer;
 as_answer({other, {Ms, _}} = Answer) when is_integer(Ms) -> Answer;
-as_answer({unsupported, _Lineage}) -> none;
+as_answer({{error, unsupported}, _Lineage}) -> none;
 as_answer(none) -> none;
 as_answer(_Error) -> silent.
 
@@ -128,10 +115,3 @@ find(Asker, Subjects, Key) ->
         {Subject, Lineage, _Store} <- Group
     ],
     maps:merge(Lineages, maps:from_list(Found)).
-
-%% The asker deletes only the probe in its own table.
--spec look(store(), Key :: binary()) -> same | other | unsupported | {error, term()}.
-look(Store, Key) ->
-    Result = put_probe(Store, Key, ?OF_PEER),
-    _ = Result =:= other andalso spawn(fun() -> delete_probe(Store, Key) end),
-    Result.

@@ -5,16 +5,14 @@ defmodule Holt.Store.Check do
   a node whose rows differ from its peers'.
 
   A new node stores a *probe*, and its peers look for it. Keep the probes in the same database as
-  the rows, but apart from them. A store that wraps `Holt.Store.Postgres` passes both callbacks on.
+  the rows, but apart from them. A store that wraps `Holt.Store.Postgres` passes the callbacks on.
   """
 
-  @doc """
-  Stores the value unless the key has one, and returns the value that the key then has.
+  @doc "Stores a probe. After `{:error, :unsupported}` the node passes unchecked."
+  @callback put_probe(Holt.Store.handle(), key :: binary()) :: :ok | {:error, term()}
 
-  After `{:error, :unsupported}` the node passes unchecked.
-  """
-  @callback put_probe(Holt.Store.handle(), key :: binary(), value :: binary()) ::
-              {:ok, binary()} | {:error, term()}
+  @doc "Returns whether a probe exists, or an error if it reads a replica that may lag."
+  @callback find_probe(Holt.Store.handle(), key :: binary()) :: {:ok, boolean()} | {:error, term()}
 
   @doc "Removes a probe, if it exists."
   @callback delete_probe(Holt.Store.handle(), key :: binary()) :: :ok | {:error, term()}

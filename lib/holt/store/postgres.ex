@@ -162,7 +162,10 @@ defmodule Holt.Store.Postgres do
   defdelegate batch(handle, operation, calls), to: :holt_store_postgres
 
   @impl true
-  defdelegate put_probe(handle, key, value), to: :holt_store_postgres
+  defdelegate put_probe(handle, key), to: :holt_store_postgres
+
+  @impl true
+  defdelegate find_probe(handle, key), to: :holt_store_postgres
 
   @impl true
   defdelegate delete_probe(handle, key), to: :holt_store_postgres

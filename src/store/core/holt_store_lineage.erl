@@ -35,14 +35,14 @@
 %% `none': the peer has no lineage, or one of the stores takes no probe.  `silent': no evidence yet.
 -type answer() :: {same | other, lineage()} | none | silent.
 -type table() :: ok | {failed | unfit, Reason :: term()}.
-%% `forget': a node has connected, disconnected or got a lineage.  `doubt': a load or a query has
-%% found the rows hidden.
+%% `connection': a node has connected or disconnected.  `forget': it has another lineage.
+%% `doubt': a load has found the rows hidden.
 -type event() ::
     {surveyed, table()}
     | {asked, [{node(), lineage() | none | silent}]}
     | {compared, [{node(), answer()}] | {error, Reason :: term()}}
     | found
-    | {forget, node()}
+    | {connection | forget, node()}
     | doubt
     | retry.
 
@@ -54,7 +54,8 @@
     own = new :: new | {passed, lineage()} | {refused, By :: node()},
     peers = #{} :: #{node() => lineage() | none | silent},
     %% The peers that are not compared again until `retry'.
-    tried = [] :: [node()]
+    tried = [] :: [node()],
+    met = [] :: [node()]
 }).
 
 -opaque state() :: #state{}.
@@ -74,10 +75,11 @@ verdict(#state{own = {passed, _}}) -> passed.
 lineage(#state{own = {passed, Lineage}}) -> Lineage;
 lineage(_NewOrRefused) -> none.
 
-%% @doc Returns the peers that the verdict takes into account.
+%% @doc Returns the peers that have had their say since they connected.  Requests wait for that,
+%% but not for a retry.
 -spec met(state()) -> [node()].
-met(#state{peers = Peers, tried = Tried} = State) ->
-    maps:keys(Peers) -- (elders(State) -- Tried).
+met(#state{met = Met}) ->
+    Met.
 
 %% @doc Returns the next work, given the connected nodes that may be members.
 -spec next([node()], state()) -> work().
@@ -118,29 +120,37 @@ lineages(#state{peers = Peers}) ->
     [Lineage || {_, _} = Lineage <- maps:values(Peers)].
 
 -spec step(event(), state()) -> state().
+step(Event, Before) ->
+    #state{peers = Peers, tried = Tried, met = Met} = State = event(Event, Before),
+    Judged = maps:keys(Peers) -- (elders(State) -- Tried),
+    State#state{met = lists:usort(Judged ++ Met)}.
+
+-spec event(event(), state()) -> state().
 %% Once a node has passed, an outage is for the health checks to judge.
-step({surveyed, {failed, _}}, #state{own = Own} = State) when Own =/= new ->
+event({surveyed, {failed, _}}, #state{own = Own} = State) when Own =/= new ->
     State#state{needs_survey = false};
-step({surveyed, Table}, State) ->
+event({surveyed, Table}, State) ->
     State#state{table = Table, needs_survey = false};
-step({asked, Answers}, #state{peers = Peers} = State) ->
+event({asked, Answers}, #state{peers = Peers} = State) ->
     State#state{peers = maps:merge(Peers, maps:from_list(Answers))};
-step({compared, {error, Reason}}, #state{own = new} = State) ->
+event({compared, {error, Reason}}, #state{own = new} = State) ->
     State#state{table = {failed, Reason}};
-step({compared, {error, _Reason}}, State) ->
+event({compared, {error, _Reason}}, State) ->
     State#state{tried = elders(State)};
-step({compared, Answers}, State) ->
+event({compared, Answers}, State) ->
     judge(Answers, lists:foldl(fun note/2, State, Answers));
-step(found, #state{first = {FirstMs, Founder}} = State) ->
+event(found, #state{first = {FirstMs, Founder}} = State) ->
     Ms = lists:max([FirstMs | [OfPeer + 1 || {OfPeer, _} <- lineages(State)]]),
     State#state{own = {passed, {Ms, Founder}}};
-step({forget, Node}, #state{peers = Peers, tried = Tried} = State) ->
+event({connection, Node}, #state{met = Met} = State) ->
+    event({forget, Node}, State#state{met = Met -- [Node]});
+event({forget, Node}, #state{peers = Peers, tried = Tried} = State) ->
     State#state{peers = maps:remove(Node, Peers), tried = Tried -- [Node]};
-step(doubt, #state{table = ok} = State) ->
+event(doubt, #state{table = ok} = State) ->
     State#state{needs_survey = true};
-step(doubt, State) ->
+event(doubt, State) ->
     State;
-step(retry, #state{table = Table, needs_survey = IsNeeded, peers = Peers} = State) ->
+event(retry, #state{table = Table, needs_survey = IsNeeded, peers = Peers} = State) ->
     Answered = maps:filter(fun(_Node, Said) -> Said =/= silent end, Peers),
     State#state{needs_survey = IsNeeded orelse Table =/= ok, peers = Answered, tried = []}.
 

@@ -46,12 +46,11 @@ acquire(#{placeholder := Blank} = Handle, Calls) ->
     Results = maps:merge(Found, Removed),
     [acquired(map_get(Key, Results)) || [Key, none] <- Calls].
 
-%% Row-level security can be turned on at any time, and a hidden row looks like a missing one.  The
-%% test of the policy may end in an error, which would abort the transaction of a sandbox.
+%% The empty key shows that row-level security is on.  One missing row stands for its kind.
 -spec unless_hidden(handle(), Found) -> Found when Found :: #{key() => found()}.
-unless_hidden(Handle, #{{<<>>, <<>>} := _} = Found) when not is_map_key(is_sandbox, Handle) ->
+unless_hidden(Handle, #{{<<>>, <<>>} := _} = Found) ->
     Missing = [Key || {Key, missing} <- maps:to_list(Found)],
-    Check = fun(Kind, AnyKey) -> holt_postgres_probe:check_load(Handle, Kind, AnyKey) end,
+    Check = fun(Kind, AnyKey) -> holt_postgres_policy:check_missing(Handle, Kind, AnyKey) end,
     ByKind = maps:map(Check, maps:from_list(Missing)),
     Failed = [{Key, Its} || {Kind, _} = Key <- Missing, Its <- [map_get(Kind, ByKind)], Its =/= ok],
     maps:merge(Found, maps:from_list(Failed));

@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc What inserts, polls and leases report about the database, in two leading columns: the size
-%% of the table, and flags for asynchronous commits and row-level security.
+%% of the table, and whether commits are asynchronous.
 %%
 %% PostgreSQL keeps the plan of a prepared statement until the table is next analysed, and the plan
 %% for a small table is to scan it.  So each statement ends in a comment with the table's order of
@@ -10,48 +10,39 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([new/0, columns/1, take/2, with_size/2, without_size/1, has_row_security/1]).
+-export([new/0, columns/1, take/2, with_size/2, without_size/1]).
 
 -export_type([facts/0]).
 
-%% Holds the number of bits of the table's size in bytes, and the flags.
+%% Holds the number of bits of the table's size in bytes.
 -opaque facts() :: atomics:atomics_ref().
-
--define(ASYNCHRONOUS, 1).
--define(ROW_SECURITY, 2).
 
 -define(COMMENT(Tens, Ones), <<" /* size ", Tens, Ones, " */">>).
 
 -spec new() -> facts().
 new() ->
-    atomics:new(2, []).
+    atomics:new(1, []).
 
 -spec columns(Table :: binary()) -> iodata().
 columns(Table) ->
     [
         ["(SELECT pg_relation_size('", Table, "')),"],
-        " (current_setting('synchronous_commit') = 'off')::int::bigint",
-        [" + 2 * row_security_active('", Table, "'::regclass)::int"]
+        " (current_setting('synchronous_commit') = 'off')::int::bigint"
     ].
 
 %% @doc Removes the columns from a result, and notes them for these users of one table.
 -spec take(holt_postgres_query:result(), [holt_postgres_query:handle(), ...]) ->
     holt_postgres_query:result().
-take({ok, [[Bytes, Flags | _] | _] = Rows}, [#{table := Table} | _] = Handles) ->
+take({ok, [[Bytes, Asynchronous | _] | _] = Rows}, [#{table := Table} | _] = Handles) ->
     Bits = byte_size(integer_to_binary(Bytes, 2)),
     lists:foreach(fun(#{facts := Facts}) -> atomics:put(Facts, 1, Bits) end, Handles),
-    lists:foreach(fun(#{facts := Facts}) -> atomics:put(Facts, 2, Flags) end, Handles),
-    case Flags band ?ASYNCHRONOUS =/= 0 andalso holt_node_facts:put_new({?MODULE, Table}, warned) of
+    case Asynchronous =:= 1 andalso holt_node_facts:put_new({?MODULE, Table}, warned) of
         true -> warn(Table);
         false -> ok
     end,
     {ok, [lists:nthtail(2, Row) || Row <- Rows]};
 take(EmptyOrError, _Handles) ->
     EmptyOrError.
-
--spec has_row_security(facts()) -> boolean().
-has_row_security(Facts) ->
-    atomics:get(Facts, 2) band ?ROW_SECURITY =/= 0.
 
 -spec warn(Table :: binary()) -> ok.
 warn(Table) ->

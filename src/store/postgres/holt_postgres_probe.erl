@@ -3,15 +3,11 @@
 %% @doc The statements of {@link holt_store_check}.  They are rare, and so are not kept prepared.
 -module(holt_postgres_probe).
 
--export([survey/1, put/3, delete/2, check_policy/2, check_load/3]).
+-export([survey/1, put/2, find/2, delete/2]).
 
 -export_type([survey/0]).
 
 -define(KIND, <<"$holt_probes">>).
-
--define(INVALID_TEXT, <<"22P02">>).
--define(UNIQUE_VIOLATION, <<"23505">>).
--define(NO_PRIVILEGE, <<"42501">>).
 
 -type handle() :: holt_postgres_query:handle().
 -type survey() :: #{table => binary(), version => 1 | 2, has_row_security => boolean()}.
@@ -37,28 +33,49 @@ survey(#{table := Table, quoted_table := Quoted} = Handle) ->
             holt_postgres_query:failure(Other)
     end.
 
-%% @doc Stores a probe unless the key has one, and returns the key's value.  That is empty if a
-%% policy hides the row, or another peer has just stored it.  A table that is partitioned by kind,
-%% or has a policy for each, may serve the entities and yet take no probe.
--spec put(handle(), Key :: binary(), Value :: binary()) -> {ok, binary()} | {error, term()}.
-put(#{quoted_table := Table} = Handle, Key, Value) ->
+%% @doc Stores a probe.  A table that is partitioned by kind, or has a policy for each, may serve
+%% the entities and yet take none.
+-spec put(handle(), Key :: binary()) -> ok | {error, term()}.
+put(#{quoted_table := Table} = Handle, Key) ->
     Sql = [
-        ["WITH added AS (INSERT INTO ", Table, " (kind, key, data, lease_until)"],
-        " VALUES ($1, $2, $3, now()) ON CONFLICT DO NOTHING RETURNING data)",
-        " SELECT coalesce((SELECT data FROM added),",
-        [" (SELECT data FROM ", Table, " WHERE kind = $1 AND key = $2), '')"]
+        ["INSERT INTO ", Table, " (kind, key, lease_until) VALUES ($1, $2, now())"],
+        " ON CONFLICT (kind, key) DO UPDATE SET lease_until = now() RETURNING token"
     ],
-    case send(Handle, Sql, [?KIND, Key, Value]) of
-        {ok, [[Stored]]} when is_binary(Stored) ->
-            {ok, Stored};
+    case send(Handle, Sql, [?KIND, Key]) of
+        {ok, [_ | _]} ->
+            ok;
+        {ok, []} ->
+            {error, unsupported};
         {error, Reason} ->
             case holt_postgres_error:cause_in_shared(Reason) of
                 all_kinds -> {error, Reason};
                 _OfThisKind -> {error, unsupported}
-            end;
-        Other ->
-            holt_postgres_query:failure(Other)
+            end
     end.
+
+%% @doc Returns whether a probe exists.  A standby may be yet to receive it.
+-spec find(handle(), Key :: binary()) -> {ok, boolean()} | {error, term()}.
+find(#{quoted_table := Table} = Handle, Key) ->
+    Sql = [
+        "SELECT count(*), pg_is_in_recovery()::int::bigint,",
+        [" row_security_active($3::text)::int::bigint FROM ", Table],
+        " WHERE kind = $1 AND key = $2"
+    ],
+    case send(Handle, Sql, [?KIND, Key, Table]) of
+        {ok, [[1, _, _]]} -> {ok, true};
+        {ok, [[0, 1, _]]} -> {error, read_only};
+        {ok, [[0, 0, 0]]} -> {ok, false};
+        {ok, [[0, 0, 1]]} -> missed(holt_postgres_policy:check_missing(Handle, ?KIND, Key));
+        Other -> holt_postgres_query:failure(Other)
+    end.
+
+%% A role that may see no probe has no evidence.  With `locked' it may see its own, but not this
+%% one, as under a policy by tenant.
+-spec missed(ok | {error, term()}) -> {ok, false} | {error, term()}.
+missed(ok) -> {ok, false};
+missed({error, locked}) -> {ok, false};
+missed({error, {rows_hidden, _Table}}) -> {error, unsupported};
+missed({error, Reason}) -> {error, Reason}.
 
 %% @doc Deletes a probe, and those that crashed nodes have left.
 -spec delete(handle(), Key :: binary()) -> ok | {error, term()}.
@@ -70,51 +87,6 @@ delete(#{quoted_table := Table} = Handle, Key) ->
     case send(Handle, Sql, [?KIND, Key]) of
         {ok, _Rows} -> ok;
         {error, Reason} -> {error, Reason}
-    end.
-
-%% @doc Checks that row-level security lets this role read, or also update, the rows of the handle's
-%% kind.  Only a lock applies the policy for updates.
--spec check_policy(handle(), read | update) -> ok | {error, term()}.
-check_policy(#{kind := Kind} = Handle, Access) ->
-    Key = holt_entity_key:encode('$holt_check'),
-    case Access of
-        read -> try_row(Handle, Kind, Key, "");
-        update -> try_row(Handle, Kind, Key, " FOR KEY SHARE SKIP LOCKED")
-    end.
-
-%% @doc Checks that a load has not missed a row because row-level security hides its kind.
--spec check_load(handle(), Kind :: binary(), holt_store:key()) -> ok | {error, term()}.
-check_load(Handle, Kind, Key) ->
-    try_row(Handle, Kind, Key, "").
-
-%% Any visible row of the kind is proof.  Without one, the statement inserts a row and reads it
-%% back.  The cast then undoes that, and its text explains the error in the server's log.
--spec try_row(handle(), Kind :: binary(), holt_store:key(), Lock :: string()) ->
-    ok | {error, term()}.
-try_row(#{quoted_table := Table, placeholder := Data} = Handle, Kind, Key, Lock) ->
-    Sql = [
-        ["WITH added AS (INSERT INTO ", Table, " (kind, key, data)"],
-        [" SELECT $1::text, $2::bytea, $3::bytea WHERE (SELECT token FROM ", Table],
-        [" WHERE kind = $1 ORDER BY key LIMIT 1", Lock, ") IS NULL RETURNING kind)"],
-        " SELECT ('holt: this only undoes a test of the policy for ' || kind)::bigint FROM added"
-    ],
-    case send(Handle, Sql, [Kind, Key, Data]) of
-        {ok, _None} -> ok;
-        {error, Reason} -> tried(holt_postgres_error:sqlstate(Reason), Reason, Handle)
-    end.
-
-%% A row that is in the way is hidden, or has just been stored.  The next attempt finds out.
--spec tried(SqlState :: binary() | none, Reason :: term(), handle()) -> ok | {error, term()}.
-tried(?NO_PRIVILEGE, _Reason, #{table := Table}) ->
-    {error, {rows_hidden, Table}};
-tried(?UNIQUE_VIOLATION, _Reason, _Handle) ->
-    {error, locked};
-tried(?INVALID_TEXT, _Reason, _Handle) ->
-    ok;
-tried(_Code, Reason, _Handle) ->
-    case holt_postgres_error:is_of_one_row(Reason) of
-        true -> ok;
-        false -> {error, Reason}
     end.
 
 -spec send(handle(), Sql :: iodata(), [binary()]) -> holt_postgres_query:result().

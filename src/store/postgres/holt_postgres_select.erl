@@ -21,6 +21,7 @@
 -spec select(handle(), holt_store:query()) -> {ok, [holt_store:row()]} | {error, term()}.
 select(Handle, Query) ->
     case run(Handle, page(holt_postgres_plan:choose(Handle, Query), Handle, Query)) of
+        {ok, []} -> holt_postgres_policy:unless_hidden({ok, []}, Handle);
         {ok, Rows} -> {ok, [row(Columns, Query, Handle) || Columns <- Rows]};
         Error -> Error
     end.
@@ -31,6 +32,7 @@ select(Handle, Query) ->
 count(Handle, Query) ->
     Counts = ["SELECT count(*), count(*) FILTER (WHERE ", is_doubtful(Query), ")"],
     case run(Handle, [Counts, from(Handle, Query)]) of
+        {ok, [[0, 0]]} -> holt_postgres_policy:unless_hidden({ok, 0}, Handle);
         {ok, [[All, 0]]} -> {ok, All};
         {ok, [[_All, _Some]]} -> {ok, doubtful};
         Other -> holt_postgres_query:failure(Other)
@@ -49,6 +51,7 @@ count_range(Handle, #{limit := Limit} = Query) ->
         [" AND key <= coalesce(", Last, ", ", {parameter, <<255>>}, "::bytea) ORDER BY key"]
     ],
     case run(Handle, Sql) of
+        {ok, [[<<>>, _, 0]]} -> holt_postgres_policy:unless_hidden({ok, {0, []}}, Handle);
         {ok, [[<<>>, _, Count] | Rows]} -> {ok, {Count, [{Key, Data} || [Key, Data, _] <- Rows]}};
         Other -> holt_postgres_query:failure(Other)
     end.

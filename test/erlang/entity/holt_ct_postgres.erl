@@ -109,7 +109,8 @@ is_upkeep(Sql) ->
     is_lease(Sql) orelse is_health_check(Sql) orelse is_probe(Sql).
 
 is_probe(Sql) ->
-    binary:match(Sql, [<<"FROM added">>, <<"lease_until < now()">>]) =/= nomatch.
+    Parts = [<<"lease_until = now()">>, <<"pg_is_in_recovery">>, <<"lease_until < now()">>],
+    binary:match(Sql, Parts) =/= nomatch.
 
 %% Writes an entity's row as a copy on another node would.
 take_over(Type, Id, Value, Alarm) ->

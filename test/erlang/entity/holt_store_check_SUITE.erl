@@ -80,6 +80,8 @@ node_that_connects_late_is_refused(Config) ->
     New = holt_test:add_node(Cluster, Options),
     await_readiness(ok, New),
     {ok, Copy} = call(New, holt_singleton, await, [job, 30000]),
+    ?assertEqual([1], add(New, [1, 2, 3, 4, 5])),
+    ?assertEqual([2], add(New, [1, 2, 3, 4, 5])),
 
     %% The requests arrive while the probe is under way.
     ok = call(A, ?MODULE, before_probes, [fun() -> timer:sleep(1000) end]),
@@ -110,14 +112,15 @@ option_admits_a_deliberate_move(Config) ->
     await_readiness(ok, holt_test:add_node(Cluster, #{children => Children})),
     await_readiness(ok, A).
 
-%% A peer that still uses the demoted primary looks the same at first.
+%% A peer whose store is down has no evidence, but one that can only read has.
 refusal_waits_for_evidence(Config) ->
     #{nodes := [A], cluster := Cluster} = cluster(1, children(Config, holt_store, #{})),
     await_readiness(ok, A),
     ok = call(A, holt_ct_postgres, read_only, [true]),
+    ok = call(A, ?MODULE, before_probes, [fun() -> error(closed) end]),
     New = holt_test:add_node(Cluster, #{children => children(Config, staging, #{})}),
     await_readiness(ok, New),
-    ok = call(A, holt_ct_postgres, read_only, [false]),
+    ok = call(A, holt_ct_postgres, fault, [none]),
     await_readiness(refused_by(A), New),
     await_readiness(ok, A).
 
@@ -181,10 +184,12 @@ hidden_rows_are_not_taken_for_missing(Config) ->
     ?assertEqual(#{}, call(A, holt_entity, call, [?E, 3, get])),
     ?assertEqual([], sql(Config, "SELECT key FROM holt_store")),
 
-    %% No load has to come before a query.
+    %% No load or poll has to come before a query.
     ?assertEqual([1], add(A, [4])),
     [sql(Config, ["DROP POLICY ", Policy, " ON holt_store"]) || Policy <- ["own", "reads"]],
-    ?assertExit({{store_error, Hidden}, _}, call(A, holt_entity, migrate_all, [?E])).
+    ?assertExit({{store_error, Hidden}, _}, call(A, holt_entity, peek, [?E, 4])),
+    Queries = [list, count, versions, migrate_all],
+    [?assertExit({{store_error, Hidden}, _}, call(A, holt_entity, F, [?E])) || F <- Queries].
 
 node_without_the_migration_takes_no_entities(Config) ->
     Type = holt_ct_lot,
