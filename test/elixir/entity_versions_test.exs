@@ -83,8 +83,11 @@ defmodule Holt.EntityVersionsTest do
   @tag skip: not File.dir?(@previous) && "git lacks the releases; run git fetch --unshallow"
   test "a member of the previous release counts as older" do
     cluster = Lab.cluster(1, children: [], args: [~c"-pa", ~c"#{@previous}"])
-    old = start(hd(cluster.nodes), 2)
+    [old] = cluster.nodes
     true = Test.call(old, :code, :del_path, [:filename.dirname(:code.which(:holt_entity))])
+    # The code server of OTP 25 falls back on the path of the boot.
+    :ok = Test.call(old, :erl_prim_loader, :set_path, [[]])
+    start(old, 2)
     :ok = entity(old, :call, [1, {:put, %{price: 1}}])
     console = start(Test.add_node(cluster, args: ~w(-holt hosting false)c), 2)
     Lab.await(fn -> entity(console, :whereis, [1]) != :undefined end)

@@ -411,6 +411,7 @@ call_ends_when_the_last_newer_node_stops(Config) ->
     ok = call(Newer, lists, foreach, [fun(Id) -> ok = holt_entity:stop(?E, Id) end, Ids]),
     Older = holt_test:add_node(Cluster, #{children => Children(1)}),
     Nodes = ready([Newer, Older]),
+    wait_until(fun() -> call(Older, holt_ct_types, are_able, [?E, Nodes]) end, ?WAIT_MS),
     wait_until(fun() -> takers(Older) =:= Nodes andalso hosts(Older) =:= [] end, ?WAIT_MS),
     Id = id_on(Older),
     ?assert(lists:member(Id, Ids)),
