@@ -100,7 +100,9 @@ parse(Module, Options) ->
         #{kind := Kind, bytes_max := Bytes} = Context = context(Module, All),
         Store = ok(holt_entity_store:open(map_get(store, Own), Context)),
         _ = map_get(index, Own) andalso check_index(Module, Store),
-        {ok, Own#{
+        %% Each request reads this map, which is faster with at most 32 keys.
+        Kept = maps:without([stored_as, store_concurrency], Own),
+        {ok, Kept#{
             name => Module,
             names => Names,
             has_default_store => not is_map_key(store, Chosen),
