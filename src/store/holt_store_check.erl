@@ -10,7 +10,7 @@
 
 -behaviour(gen_server).
 
--export([subscribe/2, verdict/1, await_first/1, await/1]).
+-export([subscribe/2, verdict/1, await_first/1, await/1, note_call/1]).
 %% For holt_store_probe, and for other nodes
 -export([lineage/2, store/1, announced/2]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
@@ -36,7 +36,10 @@
 
 -record(subscriber, {
     subject :: subject(),
-    config :: config(),
+    server :: atom(),
+    %% A store is large, so the published copy of this record has none.
+    store = none :: holt_entity_store:store() | none,
+    config :: #{name := atom(), store_check := boolean(), index => boolean()},
     state :: holt_store_lineage:state(),
     retry_at = infinity :: integer() | infinity
 }).
@@ -44,6 +47,7 @@
 -record(data, {
     %% The subjects found one lineage, so the same group of nodes is the older for all of them.
     first :: holt_store_lineage:lineage(),
+    is_called = false :: boolean(),
     subscribers = #{} :: #{pid() => #subscriber{}}
 }).
 
@@ -54,19 +58,23 @@ subscribe(_Subject, #{sandbox := true}) ->
     ok;
 subscribe(Subject, #{store := Store} = Config) ->
     case holt_entity_store:offers([{put_probe, 2}, {find_probe, 2}, {delete_probe, 2}], Store) of
-        ok -> join(Subject, maps:with([name, store, store_check, index], Config));
+        ok -> join(Subject, Config);
         {invalid, _} -> ok
     end.
 
 -spec join(subject(), config()) -> ok.
 join(Subject, #{store := Store} = Config) ->
-    State = holt_store_lineage:new({0, node()}),
-    Pending = #subscriber{subject = Subject, config = Config, state = State},
+    Pending = #subscriber{
+        subject = Subject,
+        server = holt_entity_store:checker(Store),
+        config = maps:with([name, store_check, index], Config),
+        state = holt_store_lineage:new({0, node()})
+    },
     ok = holt_node_facts:put({?MODULE, self()}, Pending),
     try holt_writer_sup:find(?MODULE, holt_entity_store:checker(Store)) of
         Server ->
             _ = monitor(process, Server, [{tag, ?MODULE}]),
-            gen_server:cast(Server, {subscribe, self(), Pending})
+            gen_server:cast(Server, {subscribe, self(), Pending#subscriber{store = Store}})
     catch
         exit:Reason ->
             _ = erlang:send_after(?NO_SERVER_MS, self(), {?MODULE, none, process, none, Reason}),
@@ -132,9 +140,22 @@ lineage(Subject, Asker) ->
 
 -spec store(subject()) -> {ok, holt_entity_store:store()} | error.
 store(Subject) ->
-    case find(Subject) of
-        #subscriber{config = #{store := Store}} -> {ok, Store};
-        none -> error
+    case holt_node_facts:get({?MODULE, store, whereis(Subject)}) of
+        none -> error;
+        Store -> {ok, Store}
+    end.
+
+%% @doc Notes that this node calls entities of a store.  Only the first call reaches the server.
+-spec note_call(holt_entity_store:store()) -> ok.
+note_call(Store) ->
+    Name = holt_entity_store:checker(Store),
+    Server = whereis(Name),
+    case Server =:= undefined orelse holt_node_facts:get({?MODULE, called, Name}) =:= Server of
+        true ->
+            ok;
+        false ->
+            ok = gen_server:cast(Server, called),
+            holt_node_facts:put({?MODULE, called, Name}, Server)
     end.
 
 %% @doc Takes the new lineages of a peer.  One that it has taken over from this node changes
@@ -150,8 +171,8 @@ announced(Node, Lineages) ->
     ok.
 
 -spec cast(#subscriber{}, Message :: term()) -> ok.
-cast(#subscriber{config = #{store := Store}}, Message) ->
-    gen_server:cast(holt_entity_store:checker(Store), Message).
+cast(#subscriber{server = Server}, Message) ->
+    gen_server:cast(Server, Message).
 
 %% A new node must not pass before its instance has met the members, so this goes by connections.
 -spec peers(#subscriber{}) -> [node()].
@@ -189,7 +210,11 @@ handle_call(_Request, _From, Data) ->
 handle_cast({subscribe, Pid, Pending}, #data{first = First, subscribers = Subscribers} = Data) ->
     _ = monitor(process, Pid),
     New = Pending#subscriber{state = holt_store_lineage:new(First)},
-    {noreply, Data#data{subscribers = Subscribers#{Pid => New}}, 0};
+    ok = holt_node_facts:put({?MODULE, store, Pid}, New#subscriber.store),
+    Events = [{Pid, called} || Data#data.is_called],
+    {noreply, step(Events, Data#data{subscribers = Subscribers#{Pid => New}}), 0};
+handle_cast(called, #data{is_called = false} = Data) ->
+    {noreply, step_all(called, Data#data{is_called = true}), 0};
 handle_cast({forget, Pid, Node}, #data{subscribers = All} = Data) when is_map_key(Pid, All) ->
     {noreply, step([{Pid, {forget, Node}}], Data), 0};
 handle_cast(doubt, Data) ->
@@ -205,7 +230,8 @@ handle_info(timeout, Data) ->
 handle_info({Change, Node}, Data) when Change =:= nodeup; Change =:= nodedown ->
     {noreply, step_all({connection, Node}, Data), 0};
 handle_info({'DOWN', _Monitor, process, Pid, _Reason}, #data{subscribers = Subscribers} = Data) ->
-    ok = holt_node_facts:forget({?MODULE, Pid}, holt_node_facts:get({?MODULE, Pid})),
+    Forget = fun(Key) -> holt_node_facts:forget(Key, holt_node_facts:get(Key)) end,
+    lists:foreach(Forget, [{?MODULE, Pid}, {?MODULE, store, Pid}]),
     case maps:remove(Pid, Subscribers) of
         Others when map_size(Others) =:= 0 -> {stop, normal, Data};
         Others -> {noreply, Data#data{subscribers = Others}, 0}
@@ -241,11 +267,11 @@ retry(#data{subscribers = Subscribers} = Data) ->
     end.
 
 -spec perform(holt_store_lineage:work(), [#subscriber{}, ...]) -> [holt_store_lineage:event()].
-perform(found, Group) ->
-    [found || _ <- Group];
+perform(Work, Group) when Work =:= found; Work =:= promote ->
+    [Work || _ <- Group];
 perform(survey, Group) ->
     Survey = holt_entity_store:survey(most_patient(Group)),
-    [{surveyed, fitness(Survey, Config)} || #subscriber{config = Config} <- Group];
+    [{surveyed, fitness(Survey, Config, S)} || #subscriber{config = Config, store = S} <- Group];
 perform({ask, Nodes}, Group) ->
     Ms = lists:max(lists:map(fun ask_ms/1, Group)),
     Answers = holt_store_probe:ask(Nodes, subjects(Group), Ms),
@@ -270,21 +296,21 @@ subjects(Group) ->
 
 -spec most_patient([#subscriber{}, ...]) -> holt_entity_store:store().
 most_patient(Group) ->
-    holt_entity_store:most_patient([Store || #subscriber{config = #{store := Store}} <- Group]).
+    holt_entity_store:most_patient([Store || #subscriber{store = Store} <- Group]).
 
--spec fitness({ok, holt_postgres_probe:survey()} | {error, term()}, config()) ->
-    ok | {failed | unfit, Reason :: term()}.
-fitness({ok, #{version := 1, table := Table}}, #{index := true}) ->
+-spec fitness(Survey, map(), holt_entity_store:store()) -> ok | {failed | unfit, term()} when
+    Survey :: {ok, holt_postgres_probe:survey()} | {error, term()}.
+fitness({ok, #{version := 1, table := Table}}, #{index := true}, _Store) ->
     {unfit, {table_needs_version_2, Table}};
-fitness({ok, #{has_row_security := true}}, #{store := Store, store_check := true}) ->
+fitness({ok, #{has_row_security := true}}, #{store_check := true}, Store) ->
     case holt_entity_store:check_policy(Store) of
         ok -> ok;
         {error, {rows_hidden, _Table} = Reason} -> {unfit, Reason};
         {error, Reason} -> {failed, Reason}
     end;
-fitness({ok, _Survey}, _Config) ->
+fitness({ok, _Survey}, _Config, _Store) ->
     ok;
-fitness({error, Reason}, _Config) ->
+fitness({error, Reason}, _Config, _Store) ->
     {failed, Reason}.
 
 -spec step_all(holt_store_lineage:event(), #data{}) -> #data{}.
@@ -302,7 +328,7 @@ step(Events, #data{subscribers = Before} = Data) ->
 step(Event, Now, Pid, #subscriber{subject = Subject, state = Before} = Subscriber) ->
     State = holt_store_lineage:step(Event, Before),
     Next = Subscriber#subscriber{state = State, retry_at = retry_at(Now, State)},
-    ok = holt_node_facts:put({?MODULE, Pid}, Next),
+    ok = holt_node_facts:put({?MODULE, Pid}, Next#subscriber{store = none}),
     ok = holt_wait:wake(?MODULE, Subject),
     IsNew = holt_store_lineage:verdict(State) =/= holt_store_lineage:verdict(Before),
     _ = IsNew andalso (Pid ! ?MODULE),

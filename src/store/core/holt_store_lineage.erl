@@ -13,6 +13,9 @@
 %% the older ones.  So of two groups that meet, only the younger can be refused, and a cluster keeps
 %% its age through any number of deploys.
 %%
+%% A lineage whose entities have been called counts as older than all others.  A stray node that
+%% has merely booted first would otherwise take the place of the cluster that serves.
+%%
 %% A refusal outlasts the peer that has caused it.  It ends when a node of the oldest lineage that
 %% is present finds the row.
 -module(holt_store_lineage).
@@ -26,12 +29,15 @@
 -define(SOON_MS, 500).
 -define(LATER_MS, 5000).
 
+%% This is taken from the time of a lineage that has been called, which makes it negative.
+-define(CALLED_MS, (1 bsl 50)).
+
 %% The time is only an order.  A wrong clock can change which of two groups is refused.
 -type lineage() :: {FoundedMs :: integer(), Founder :: term()}.
 %% `failed': the store has given no answer, and the node has yet to pass.  `unfit': the table cannot
 %% serve it.  `refused': the cluster has other rows.
 -type verdict() :: pending | passed | {failed | unfit | refused, Reason :: term()}.
--type work() :: survey | {ask | compare, [node(), ...]} | found | idle.
+-type work() :: survey | {ask | compare, [node(), ...]} | found | promote | idle.
 %% `none': the peer has no lineage, or one of the stores takes no probe.  `silent': no evidence yet.
 -type answer() :: {same | other, lineage()} | none | silent.
 -type table() :: ok | {failed | unfit, Reason :: term()}.
@@ -42,6 +48,8 @@
     | {asked, [{node(), lineage() | none | silent}]}
     | {compared, [{node(), answer()}] | {error, Reason :: term()}}
     | found
+    | called
+    | promote
     | {connection | forget, node()}
     | doubt
     | retry.
@@ -50,6 +58,7 @@
     %% The lineage to found if no peer has one.
     first :: lineage(),
     table = unknown :: table() | unknown,
+    is_called = false :: boolean(),
     needs_survey = true :: boolean(),
     own = new :: new | {passed, lineage()} | {refused, By :: node()},
     peers = #{} :: #{node() => lineage() | none | silent},
@@ -90,10 +99,24 @@ next(Nodes, #state{table = ok, peers = Peers, own = Own} = State) ->
         {[_ | _] = Unasked, _} -> {ask, Unasked};
         {[], [_ | _] = Elders} -> {compare, Elders};
         {[], []} when Own =:= new -> found;
-        {[], []} -> idle
+        {[], []} -> promote_or_idle(State)
     end;
 next(_Nodes, _FailedOrUnfit) ->
     idle.
+
+%% A node that has passed for lack of evidence must not overtake the peers that may yet refuse it.
+-spec promote_or_idle(state()) -> promote | idle.
+promote_or_idle(#state{is_called = true, own = {passed, {Ms, _}}} = State) when Ms >= 0 ->
+    case lacks_evidence(State) of
+        true -> idle;
+        false -> promote
+    end;
+promote_or_idle(_State) ->
+    idle.
+
+-spec lacks_evidence(state()) -> boolean().
+lacks_evidence(#state{peers = Peers} = State) ->
+    elders(State) =/= [] orelse lists:member(silent, maps:values(Peers)).
 
 %% @doc Returns after which time an idle state needs the event `retry'.
 -spec retry_ms(state()) -> timeout().
@@ -101,8 +124,8 @@ retry_ms(#state{table = {unfit, {rows_hidden, _}}}) ->
     ?LATER_MS;
 retry_ms(#state{table = {_FailedOrUnfit, _Reason}}) ->
     ?SOON_MS;
-retry_ms(#state{peers = Peers} = State) ->
-    case elders(State) =/= [] orelse lists:member(silent, maps:values(Peers)) of
+retry_ms(State) ->
+    case lacks_evidence(State) of
         true -> ?LATER_MS;
         false -> infinity
     end.
@@ -132,7 +155,7 @@ event({surveyed, {failed, _}}, #state{own = Own} = State) when Own =/= new ->
 event({surveyed, Table}, State) ->
     State#state{table = Table, needs_survey = false};
 event({asked, Answers}, #state{peers = Peers} = State) ->
-    State#state{peers = maps:merge(Peers, maps:from_list(Answers))};
+    follow_promotion(State#state{peers = maps:merge(Peers, maps:from_list(Answers))});
 event({compared, {error, Reason}}, #state{own = new} = State) ->
     State#state{table = {failed, Reason}};
 event({compared, {error, _Reason}}, State) ->
@@ -142,6 +165,10 @@ event({compared, Answers}, State) ->
 event(found, #state{first = {FirstMs, Founder}} = State) ->
     Ms = lists:max([FirstMs | [OfPeer + 1 || {OfPeer, _} <- lineages(State)]]),
     State#state{own = {passed, {Ms, Founder}}};
+event(called, State) ->
+    State#state{is_called = true};
+event(promote, #state{own = {passed, Lineage}} = State) ->
+    State#state{own = {passed, promoted(Lineage)}};
 event({connection, Node}, #state{met = Met} = State) ->
     event({forget, Node}, State#state{met = Met -- [Node]});
 event({forget, Node}, #state{peers = Peers, tried = Tried} = State) ->
@@ -153,6 +180,20 @@ event(doubt, State) ->
 event(retry, #state{table = Table, needs_survey = IsNeeded, peers = Peers} = State) ->
     Answered = maps:filter(fun(_Node, Said) -> Said =/= silent end, Peers),
     State#state{needs_survey = IsNeeded orelse Table =/= ok, peers = Answered, tried = []}.
+
+-spec promoted(lineage()) -> lineage().
+promoted({Ms, Founder}) ->
+    {Ms - ?CALLED_MS, Founder}.
+
+%% The nodes of one lineage need no second probe.
+-spec follow_promotion(state()) -> state().
+follow_promotion(#state{own = {passed, Own}} = State) ->
+    case lists:member(promoted(Own), lineages(State)) of
+        true -> event(promote, State);
+        false -> State
+    end;
+follow_promotion(NewOrRefused) ->
+    NewOrRefused.
 
 %% The peer's lineage may have changed since it was asked.
 -spec note({node(), answer()}, state()) -> state().

@@ -26,6 +26,7 @@ all() ->
     ] ++
         holt_ct:extended([
             node_that_connects_late_is_refused,
+            idle_stray_that_booted_first_is_refused,
             drained_and_busy_peer_still_refuses,
             option_admits_a_deliberate_move,
             refusal_waits_for_evidence,
@@ -90,6 +91,18 @@ node_that_connects_late_is_refused(Config) ->
     ?assertEqual([2], add(A, ?IDS)),
     await_readiness(refused_by(A), New),
     await_equal(false, fun() -> call(New, erlang, is_process_alive, [Copy]) end),
+    await_readiness(ok, A).
+
+idle_stray_that_booted_first_is_refused(Config) ->
+    #{nodes := [Stray], cluster := Cluster} = cluster(1, children(Config, staging, #{})),
+    await_readiness(ok, Stray),
+    Options = #{connect => false, children => children(Config, holt_store, #{})},
+    A = holt_test:add_node(Cluster, Options),
+    ?assertEqual([1], add(A, ?IDS)),
+    [ok = call(A, holt_entity, stop, [?E, Id]) || Id <- ?IDS],
+    true = call(Stray, net_kernel, connect_node, [A]),
+    ?assertEqual([2], add(A, ?IDS)),
+    await_readiness(refused_by(A), Stray),
     await_readiness(ok, A).
 
 drained_and_busy_peer_still_refuses(Config) ->

@@ -37,6 +37,14 @@ cluster_keeps_its_age_through_deploys_test() ->
     ?assertEqual({[5], [2]}, {having(passed, Met), having(refused, Met)}),
     ?assertEqual([2], having(refused, settle(stop(5, Met)))).
 
+idle_stray_gives_way_to_a_younger_cluster_test_() ->
+    seeds(fun() ->
+        Cluster = settle(act(call, 3, boot(3, main, true, boot(2, main, true, #{})))),
+        Met = maps:merge(stop(3, Cluster), settle(boot(1, copy, true, #{}))),
+        Step = fun(_, World) -> act(pick([work, work, call]), pick([1, 2]), World) end,
+        ?assertEqual([2], having(passed, settle(lists:foldl(Step, Met, lists:seq(1, 20)))))
+    end).
+
 %% The newcomer's clock is behind.
 newcomer_never_passes_beside_a_peer_with_other_rows_test_() ->
     seeds(fun() ->
@@ -51,7 +59,7 @@ newcomer_never_passes_beside_a_peer_with_other_rows_test_() ->
 peer_without_its_store_blocks_no_deploy_test() ->
     _ = rand:seed(exsss, 1),
     Refused = settle(boot(1, copy, true, settle(boot(9, main, true, #{})))),
-    Unproven = rounds(boot(2, copy, true, act(outage, 9, Refused))),
+    Unproven = rounds(act(call, 2, boot(2, copy, true, act(outage, 9, Refused)))),
     ?assertEqual([2, 9], having(passed, Unproven)),
     ?assertEqual([9], having(passed, settle(Unproven))).
 
@@ -69,7 +77,7 @@ seeds(Run) ->
     {timeout, 120, fun() -> lists:foreach(Try, lists:seq(1, ?SEEDS)) end}.
 
 run(Start, Dbs, Rule) ->
-    Actions = [connect, disconnect, outage, retry, retry | lists:duplicate(25, work)],
+    Actions = [connect, disconnect, outage, call, retry, retry | lists:duplicate(25, work)],
     Step = fun(Time, World) ->
         ok = Rule(World),
         Names = maps:keys(World),
@@ -115,6 +123,8 @@ act(connect, Name, Node, World) ->
 act(disconnect, Name, #node{inbox = Inbox} = Node, World) ->
     Alone = Node#node{is_connected = false, inbox = Inbox ++ peers(Name, World)},
     (notify(peers(Name, World), Name, World))#{Name := Alone};
+act(call, Name, _Node, World) ->
+    step(called, Name, World);
 act(outage, Name, Node, World) ->
     World#{Name := Node#node{is_up = not Node#node.is_up}};
 act(retry, Name, #node{answer = none, state = State}, World) ->
@@ -134,8 +144,8 @@ act(work, Name, #node{answer = Event} = Node, World) ->
 
 answer(idle, _Node, _World) ->
     none;
-answer(found, _Node, _World) ->
-    found;
+answer(Work, _Node, _World) when Work =:= found; Work =:= promote ->
+    Work;
 answer(survey, #node{is_up = true}, _World) ->
     {surveyed, ok};
 answer(survey, _Node, _World) ->
