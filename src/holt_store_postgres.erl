@@ -265,7 +265,7 @@ peek(#{placeholder := Placeholder} = Handle, Key) ->
     case query(Handle, peek, [Key]) of
         {ok, [[Placeholder]]} -> {ok, none};
         {ok, [[Data]]} when is_binary(Data) -> {ok, Data};
-        {ok, []} -> holt_postgres_policy:unless_hidden({ok, none}, Handle);
+        {ok, []} -> holt_postgres_policy:unless_hidden({ok, none}, Key, Handle);
         Other -> holt_postgres_query:failure(Other)
     end.
 

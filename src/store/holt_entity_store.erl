@@ -33,8 +33,6 @@
 -define(IS_OWN(Module), (?IS_MAP(Module) orelse ?IS_POSTGRES(Module))).
 
 -define(BACKOFF, {1, 2, 200}).
-%% The id of a row that does not exist.
--define(CHECK_ID, '$holt_check').
 
 -record(store, {
     id :: reference(),
@@ -237,7 +235,7 @@ check(#store{module = Module} = Store, Question, _MaxMs) when ?IS_POSTGRES(Modul
 check(Store, read, _MaxMs) ->
     with_success(readable, call(Store, due, [0, {-1, <<>>}, 1]));
 check(Store, usual, _MaxMs) ->
-    with_success(ok, call(Store, acquire, [holt_entity_key:encode(?CHECK_ID), none]));
+    with_success(ok, call(Store, acquire, [holt_entity_key:of_check(), none]));
 check(Store, _FirstOrUndecided, MaxMs) ->
     case check(Store, read, MaxMs) of
         readable -> check_id(Store);
@@ -265,7 +263,7 @@ check_id(#store{ms = Ms} = Store) ->
 %% An exception is a refusal, whatever class the store would give it.
 -spec acquire_check_id(store()) -> result().
 acquire_check_id(#store{module = Module, handle = Handle} = Store) ->
-    try Module:acquire(Handle, holt_entity_key:encode(?CHECK_ID), none) of
+    try Module:acquire(Handle, holt_entity_key:of_check(), none) of
         Returned -> classified(checked(acquire, Returned), Store)
     catch
         _:Raised -> {rejected, Raised}
@@ -419,6 +417,11 @@ explain({rows_hidden, Table}) ->
     [
         ["row-level security keeps this node's role from its rows in ", Table, "; give the role"],
         " a policy for all commands, or disable row-level security on that table"
+    ];
+explain({hidden_by_policy, Table}) ->
+    [
+        ["row-level security keeps this node's role from this entity's row in ", Table],
+        "; give the role a policy that covers all rows of the type"
     ];
 explain({sequence_behind, Table, Reason}) ->
     [

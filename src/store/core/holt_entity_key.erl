@@ -4,7 +4,7 @@
 %% (include/holt/key.h), so every OTP release produces the same ones.
 -module(holt_entity_key).
 
--export([encode/1, decode/1]).
+-export([encode/1, decode/1, of_check/0]).
 
 %% PostgreSQL indexes keys of up to 2,704 bytes.
 -define(BYTES_MAX, 2048).
@@ -25,6 +25,11 @@ decode(Key) ->
     catch
         error:badarg -> error
     end.
+
+%% @doc Returns the key with which holt tests a store.  It has no row.
+-spec of_check() -> binary().
+of_check() ->
+    iolist_to_binary(bytes('$holt_check')).
 
 -spec bytes(term()) -> iodata().
 bytes([]) ->

@@ -19,7 +19,7 @@ classify(locked) ->
     transient;
 classify({Why, _Table}) when Why =:= missing_table; Why =:= table_needs_version_2 ->
     rejected;
-classify({rows_hidden, _Table}) ->
+classify({Why, _Table}) when Why =:= rows_hidden; Why =:= hidden_by_policy ->
     rejected;
 classify({holt_in_doubt, _Token, _Reason}) ->
     unknown;

@@ -16,6 +16,7 @@
 %% class `rejected' proves only that nothing was stored.  Many stores pass on PostgreSQL's errors.
 -spec is_of_row(Reason :: term()) -> boolean().
 is_of_row({invalid_row, _Detail}) -> true;
+is_of_row({hidden_by_policy, _Table}) -> true;
 is_of_row({rolled_back, _OfAnotherChange}) -> false;
 is_of_row({sequence_behind, _Table, _Reason}) -> false;
 is_of_row(Reason) -> holt_postgres_error:is_of_one_row(Reason).

@@ -46,13 +46,16 @@ acquire(#{placeholder := Blank} = Handle, Calls) ->
     Results = maps:merge(Found, Removed),
     [acquired(map_get(Key, Results)) || [Key, none] <- Calls].
 
-%% The empty key shows that row-level security is on.  One missing row stands for its kind.
+%% The empty key shows that row-level security is on.
 -spec unless_hidden(handle(), Found) -> Found when Found :: #{key() => found()}.
 unless_hidden(Handle, #{{<<>>, <<>>} := _} = Found) ->
     Missing = [Key || {Key, missing} <- maps:to_list(Found)],
-    Check = fun(Kind, AnyKey) -> holt_postgres_policy:check_missing(Handle, Kind, AnyKey) end,
-    ByKind = maps:map(Check, maps:from_list(Missing)),
-    Failed = [{Key, Its} || {Kind, _} = Key <- Missing, Its <- [map_get(Kind, ByKind)], Its =/= ok],
+    ByKind = maps:groups_from_list(fun({Kind, _}) -> Kind end, fun({_, Key}) -> Key end, Missing),
+    Failed = [
+        {{Kind, Key}, Error}
+     || {Kind, Keys} <- maps:to_list(ByKind),
+        {Key, Error} <- holt_postgres_policy:check_missing(Handle, Kind, Keys)
+    ],
     maps:merge(Found, maps:from_list(Failed));
 unless_hidden(_Handle, Found) ->
     Found.

@@ -65,15 +65,14 @@ find(#{quoted_table := Table} = Handle, Key) ->
         {ok, [[1, _, _]]} -> {ok, true};
         {ok, [[0, 1, _]]} -> {error, read_only};
         {ok, [[0, 0, 0]]} -> {ok, false};
-        {ok, [[0, 0, 1]]} -> missed(holt_postgres_policy:check_missing(Handle, ?KIND, Key));
+        {ok, [[0, 0, 1]]} -> missed(holt_postgres_policy:check_kind(Handle, ?KIND));
         Other -> holt_postgres_query:failure(Other)
     end.
 
-%% A role that may see no probe has no evidence.  With `locked' it may see its own, but not this
-%% one, as under a policy by tenant.
+%% A role that may see no probe has no evidence.  One that may see its own but not this one, as
+%% under a policy by tenant, has other rows.
 -spec missed(ok | {error, term()}) -> {ok, false} | {error, term()}.
 missed(ok) -> {ok, false};
-missed({error, locked}) -> {ok, false};
 missed({error, {rows_hidden, _Table}}) -> {error, unsupported};
 missed({error, Reason}) -> {error, Reason}.
 
