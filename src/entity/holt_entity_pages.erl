@@ -29,6 +29,7 @@ run(#{store := Store, host := Host} = Config, Read) ->
     try
         case holt_store_check:await_first(Host) of
             {refused, Why} -> {exit, {store_error, Why}};
+            pending -> {exit, {store_error, not_checked}};
             _ -> Read(Config#{store := Own, prefix => holt_entity_sandbox:key_prefix(Config)})
         end
     catch

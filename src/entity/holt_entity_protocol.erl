@@ -14,7 +14,7 @@
 -module(holt_entity_protocol).
 
 -export([close/1, audit/1, repair/2, fire_alarm/1, erase/0, skip/1, drop/1, rewrite/1]).
--export([with_contexts/2, with_metadata/2, parse/4, request/4, sent_ms/2]).
+-export([with_contexts/2, with_metadata/2, parse/4, request/4, sent_ms/2, is_from_application/1]).
 
 -export_type([operation/0]).
 
@@ -184,3 +184,20 @@ sent_ms({holt_entity, _, _, _, Ms, Deadline, _, _}, _Now) when is_integer(Deadli
     Deadline - Ms;
 sent_ms(_Message, Now) ->
     Now.
+
+%% @doc Returns whether a message is an ordinary cast, or a call that names no entity as its caller.
+-spec is_from_application(Message :: term()) -> boolean().
+is_from_application({'$gen_call', _From, {holt_entity, {Kind, _}, _, _, _, _, Chain, _}}) when
+    Kind =:= call; Kind =:= cast; Kind =:= casts
+->
+    lists:all(fun({_Entity, LeftMs}) -> LeftMs =:= ?LONG_AGO_MS end, Chain);
+is_from_application({'$gen_call', _From, Request}) ->
+    is_plain(Request);
+is_from_application({'$gen_cast', Request}) ->
+    is_plain(Request);
+is_from_application(_Other) ->
+    false.
+
+-spec is_plain(Request :: term()) -> boolean().
+is_plain(Request) when element(1, Request) =:= holt_entity -> false;
+is_plain(_OfGenServer) -> true.

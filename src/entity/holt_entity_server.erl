@@ -58,6 +58,7 @@
     %% For the Logger metadata of the call that is being handled.
     carried = none :: holt_context_logger:restored() | none,
     carrier = holt_entity_carrier:new() :: holt_entity_carrier:carrier(),
+    has_served = false :: boolean(),
     has_spans = false :: boolean(),
     debug = [] :: [sys:dbg_opt()],
     %% A write has failed, and may yet take effect.
@@ -253,11 +254,39 @@ replace(Value, Data) ->
 -spec serve(Message :: term(), server()) -> server().
 serve(Message, #data{config = #{name := Name}, id = Id} = Data) ->
     try
-        take_first(Message, Data)
+        ok = meet_caller(Message, Data),
+        take_first(Message, note_request(Message, Data))
     catch
         _:Reason:Stack ->
             ok = holt_entity_log:failed(Name, Id, redacted({crashed, {Reason, Stack}}, Data)),
             kill()
+    end.
+
+%% A node that ran alone may have other rows than the cluster that it has just met.  The request
+%% at hand then goes to the entity's successor, as those in the mailbox do.  Only a request from
+%% that cluster waits, so a newcomer that is frozen delays no entity.
+-spec meet_caller(Message :: term(), #data{}) -> ok.
+meet_caller({'$gen_call', {Caller, _}, _}, #data{config = #{host := Host}} = Data) when
+    node(Caller) =/= node()
+->
+    case holt_store_check:await(Host, [node(Caller)]) of
+        {refused, _Reason} -> terminate({shutdown, process_redistribution}, Data);
+        _NoEvidence -> ok
+    end;
+meet_caller(_Message, _Data) ->
+    ok.
+
+%% Alarms and stored casts do not show that a node serves, since a copy of the database has them.
+-spec note_request(Message :: term(), #data{}) -> #data{}.
+note_request(_Message, #data{has_served = true} = Data) ->
+    Data;
+note_request(Message, #data{config = #{store := Store}} = Data) ->
+    case holt_entity_protocol:is_from_application(Message) of
+        true ->
+            ok = holt_store_check:note_request(Store),
+            Data#data{has_served = true};
+        false ->
+            Data
     end.
 
 %% The usual call, as holt_entity_protocol describes it, may take holt_entity_shortcut.  That of
@@ -422,19 +451,7 @@ observe(Now, #data{config = #{name := Name}, members_changed_ms = Known} = Befor
     Data = Before#data{observed_ms = Now#now.ms, load = unknown, has_spans = HasSpans},
     case holt_news:changed_ms(Name) of
         Ms when Ms =:= Known; Ms =:= none -> survey(Now, Data);
-        Ms -> survey(Now, step({members_changed, Ms}, Now, meet_members(Ms, Data)))
-    end.
-
-%% A node that ran alone may have other rows than the cluster that it has just met.  The request
-%% at hand then goes to the entity's successor, as those in the mailbox do.  A machine that is
-%% waiting sees the change again afterwards.
--spec meet_members(ChangedMs :: integer(), #data{}) -> #data{}.
-meet_members(Ms, #data{config = #{host := Host}, machine = Machine} = Data) ->
-    Met = Data#data{members_changed_ms = Ms},
-    case holt_entity_machine:awaits(Machine) =:= nothing andalso holt_store_check:await(Host) of
-        false -> Data;
-        {refused, _Reason} -> terminate({shutdown, process_redistribution}, Met);
-        _NoEvidence -> Met
+        Ms -> survey(Now, step({members_changed, Ms}, Now, Data#data{members_changed_ms = Ms}))
     end.
 
 -spec with_load(#data{}) -> #data{}.

@@ -222,7 +222,6 @@ absent({no_clock, Pid}, _Entity, Request, Deadline) ->
 absent(passive, _Entity, #request{operation = stop}, _Deadline) ->
     {done, {ok, none}};
 absent(passive, {Type, Id}, #request{older = Older, attempts = Attempts} = Request, Deadline) ->
-    ok = note_call(Request#request.operation, holt_entity_config:find(Type)),
     IsClosed = holt_entity_sandbox:is_closed(Id),
     case IsClosed orelse holt_entity_activation:here(Type, Id, Older, Attempts, Deadline) of
         true -> {done, {exit, sandbox_closed}};
@@ -243,11 +242,6 @@ absent(too_old, {Type, _}, #request{history = History} = Request, Deadline) ->
     end;
 absent({invalid, Cause}, _Entity, _Request, _Deadline) ->
     {done, {invalid, Cause}}.
-
-%% Alarms and stored casts do not show that a node serves, since a copy of the database has them.
--spec note_call(Operation :: term(), holt_entity_config:config() | holt_nif:invalid()) -> ok.
-note_call({call, _}, #{store := Store}) -> holt_store_check:note_call(Store);
-note_call(_Operation, _Config) -> ok.
 
 -spec activated(holt_entity_activation:result(), #request{}, holt_deadline:deadline()) ->
     holt_target:step().

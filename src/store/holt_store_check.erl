@@ -5,22 +5,22 @@
 %% once, and stops with its last subscriber.
 %%
 %% The server blocks while it works, so a peer's announcement is handled after any answer that it
-%% outdates.  Its results are in {@link holt_node_facts}, so no reader waits for it.
+%% outdates.  Each piece of its work has a time limit.  Its results are in {@link holt_node_facts}.
+%% A refusal is also a persistent term, to outlast a restart of the subscriber or of holt.
 -module(holt_store_check).
 
 -behaviour(gen_server).
 
--export([subscribe/2, verdict/1, await_first/1, await/1, note_call/1]).
+-export([subscribe/2, verdict/1, await_first/1, await/2, note_request/1]).
 %% For holt_store_probe, and for other nodes
 -export([lineage/2, store/1, announced/2]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -export_type([subject/0, config/0]).
 
--define(NO_SERVER_MS, 100).
 -define(ASK_MS, 1000).
 -define(FIRST_ASK_MS, 5000).
--define(AWAIT_MS, 10000).
+-define(FIRST_CHECK_MS, 10000).
 
 %% The registered name of a type's host or of a singleton's lease process, the same on every node.
 -type subject() :: atom().
@@ -54,9 +54,10 @@
 %% @doc Subscribes the calling process, which gets the message `holt_store_check' for each new
 %% verdict.  It has to subscribe again after `{holt_store_check, _, process, _, _}'.
 -spec subscribe(subject(), config()) -> ok.
-subscribe(_Subject, #{sandbox := true}) ->
-    ok;
+subscribe(Subject, #{sandbox := true}) ->
+    forget_refusal(Subject);
 subscribe(Subject, #{store := Store} = Config) ->
+    ok = review_refusal(Subject, Config),
     case holt_entity_store:offers([{put_probe, 2}, {find_probe, 2}, {delete_probe, 2}], Store) of
         ok -> join(Subject, Config);
         {invalid, _} -> ok
@@ -64,22 +65,15 @@ subscribe(Subject, #{store := Store} = Config) ->
 
 -spec join(subject(), config()) -> ok.
 join(Subject, #{store := Store} = Config) ->
+    Server = holt_entity_store:checker(Store),
     Pending = #subscriber{
         subject = Subject,
-        server = holt_entity_store:checker(Store),
+        server = Server,
         config = maps:with([name, store_check, index], Config),
-        state = holt_store_lineage:new({0, node()})
+        state = holt_store_lineage:new({0, node()}, last_verdict(Subject))
     },
     ok = holt_node_facts:put({?MODULE, self()}, Pending),
-    try holt_writer_sup:find(?MODULE, holt_entity_store:checker(Store)) of
-        Server ->
-            _ = monitor(process, Server, [{tag, ?MODULE}]),
-            gen_server:cast(Server, {subscribe, self(), Pending#subscriber{store = Store}})
-    catch
-        exit:Reason ->
-            _ = erlang:send_after(?NO_SERVER_MS, self(), {?MODULE, none, process, none, Reason}),
-            ok
-    end.
+    holt_writer_sup:subscribe(?MODULE, Server, Pending#subscriber{store = Store}).
 
 -spec find(subject()) -> #subscriber{} | none.
 find(Subject) ->
@@ -90,7 +84,7 @@ find(Subject) ->
 verdict(Subject) ->
     case find(Subject) of
         #subscriber{state = State} -> holt_store_lineage:verdict(State);
-        none -> passed
+        none -> last_verdict(Subject)
     end.
 
 %% @doc Like {@link verdict/1}, but waits while the first check is under way.
@@ -102,26 +96,51 @@ await_first(Subject) ->
             Verdict -> Verdict
         end
     end,
-    holt_wait:until([{?MODULE, Subject}], Try, holt_deadline:new(?AWAIT_MS), pending).
+    holt_wait:until([{?MODULE, Subject}], Try, holt_deadline:new(?FIRST_CHECK_MS), pending).
 
-%% @doc Like {@link verdict/1}, but a subject that has passed first waits to hear from each new
-%% peer.  It may have passed alone, before its node connected.
--spec await(subject()) -> holt_store_lineage:verdict().
-await(Subject) ->
-    Try = fun() -> if_met(find(Subject)) end,
-    holt_wait:until([{?MODULE, Subject}], Try, holt_deadline:new(?AWAIT_MS), passed).
-
-%% The server knows of each new connection, but not of a change of the member list.
--spec if_met(#subscriber{} | none) -> holt_store_lineage:verdict() | again.
-if_met(none) ->
-    passed;
-if_met(#subscriber{state = State} = Subscriber) ->
-    case {holt_store_lineage:verdict(State), peers(Subscriber) -- holt_store_lineage:met(State)} of
-        {passed, [_ | _]} ->
-            ok = cast(Subscriber, work),
-            again;
-        {Verdict, _Unmet} ->
+%% @doc Like {@link verdict/1}, but a subject that has passed first waits until these nodes have had
+%% their say.  It may have passed alone, before its node connected.
+-spec await(subject(), [node()]) -> holt_store_lineage:verdict().
+await(Subject, Nodes) ->
+    case if_met(Subject, Nodes) of
+        again ->
+            Try = fun() -> if_met(Subject, Nodes) end,
+            _ = holt_wait:await([{?MODULE, Subject}], Try, holt_deadline:timeout_ms(infinity)),
+            await(Subject, Nodes);
+        Verdict ->
             Verdict
+    end.
+
+-spec if_met(subject(), [node()]) -> holt_store_lineage:verdict() | again.
+if_met(Subject, Nodes) ->
+    case find(Subject) of
+        #subscriber{state = State} = Found ->
+            Unmet = Nodes -- holt_store_lineage:met(State),
+            unless_peer(holt_store_lineage:verdict(State), Unmet, Found);
+        none ->
+            last_verdict(Subject)
+    end.
+
+-spec unless_peer(Verdict, Unmet :: [node()], #subscriber{}) -> Verdict | again when
+    Verdict :: holt_store_lineage:verdict().
+unless_peer(passed, [_ | _] = Unmet, #subscriber{server = Server} = Subscriber) ->
+    case Unmet -- peers(Subscriber) of
+        Unmet ->
+            passed;
+        _Fewer ->
+            ok = wake(whereis(Server)),
+            again
+    end;
+unless_peer(Verdict, _Unmet, _Subscriber) ->
+    Verdict.
+
+%% The server knows of each new connection, but not of a change of the member list.  Any message
+%% has it look, so one is enough for all waiters.
+-spec wake(Server :: pid() | undefined) -> ok.
+wake(Server) ->
+    case is_pid(Server) andalso process_info(Server, message_queue_len) of
+        {message_queue_len, 0} -> gen_server:cast(Server, work);
+        _WokenOrStopped -> ok
     end.
 
 %% @doc Returns what to answer a peer.  One that is no member has to ask again, since the member
@@ -145,9 +164,10 @@ store(Subject) ->
         Store -> {ok, Store}
     end.
 
-%% @doc Notes that this node calls entities of a store.  Only the first call reaches the server.
--spec note_call(holt_entity_store:store()) -> ok.
-note_call(Store) ->
+%% @doc Notes that an entity on this node serves the application.  Only the first note of a store
+%% reaches the server.
+-spec note_request(holt_entity_store:store()) -> ok.
+note_request(Store) ->
     Name = holt_entity_store:checker(Store),
     Server = whereis(Name),
     case Server =:= undefined orelse holt_node_facts:get({?MODULE, called, Name}) =:= Server of
@@ -188,6 +208,37 @@ peers(#subscriber{config = #{name := Instance}}) ->
     ].
 
 %%--------------------------------------------------------------------
+%% A refusal
+
+-spec last_verdict(subject()) -> holt_store_lineage:verdict().
+last_verdict(Subject) ->
+    case persistent_term:get({?MODULE, Subject}, none) of
+        {_Server, Refusal} -> Refusal;
+        none -> passed
+    end.
+
+-spec keep_refusal(subject(), Server :: atom(), holt_store_lineage:verdict()) -> ok.
+keep_refusal(Subject, Server, {refused, _} = Refusal) ->
+    persistent_term:put({?MODULE, Subject}, {Server, Refusal});
+keep_refusal(Subject, _Server, _NotRefused) ->
+    forget_refusal(Subject).
+
+%% A subject that starts with another store, or without the check, begins anew.
+-spec review_refusal(subject(), config()) -> ok.
+review_refusal(Subject, #{store := Store, store_check := IsChecked}) ->
+    Server = holt_entity_store:checker(Store),
+    case persistent_term:get({?MODULE, Subject}, none) of
+        {Server, _Refusal} when IsChecked -> ok;
+        _NoneOrOutdated -> forget_refusal(Subject)
+    end.
+
+%% Even the erasure of a missing term waits for the other writers.
+-spec forget_refusal(subject()) -> ok.
+forget_refusal(Subject) ->
+    _ = last_verdict(Subject) =:= passed orelse persistent_term:erase({?MODULE, Subject}),
+    ok.
+
+%%--------------------------------------------------------------------
 %% The server
 
 -spec start_link(Name :: atom()) -> gen_server:start_ret().
@@ -209,7 +260,8 @@ handle_call(_Request, _From, Data) ->
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}, 0}.
 handle_cast({subscribe, Pid, Pending}, #data{first = First, subscribers = Subscribers} = Data) ->
     _ = monitor(process, Pid),
-    New = Pending#subscriber{state = holt_store_lineage:new(First)},
+    State = holt_store_lineage:new(First, holt_store_lineage:verdict(Pending#subscriber.state)),
+    New = Pending#subscriber{state = State},
     ok = holt_node_facts:put({?MODULE, store, Pid}, New#subscriber.store),
     Events = [{Pid, called} || Data#data.is_called],
     {noreply, step(Events, Data#data{subscribers = Subscribers#{Pid => New}}), 0};
@@ -328,9 +380,11 @@ step(Events, #data{subscribers = Before} = Data) ->
 step(Event, Now, Pid, #subscriber{subject = Subject, state = Before} = Subscriber) ->
     State = holt_store_lineage:step(Event, Before),
     Next = Subscriber#subscriber{state = State, retry_at = retry_at(Now, State)},
+    Verdict = holt_store_lineage:verdict(State),
+    IsNew = Verdict =/= holt_store_lineage:verdict(Before),
+    _ = IsNew andalso keep_refusal(Subject, Subscriber#subscriber.server, Verdict),
     ok = holt_node_facts:put({?MODULE, Pid}, Next#subscriber{store = none}),
     ok = holt_wait:wake(?MODULE, Subject),
-    IsNew = holt_store_lineage:verdict(State) =/= holt_store_lineage:verdict(Before),
     _ = IsNew andalso (Pid ! ?MODULE),
     Next.
 

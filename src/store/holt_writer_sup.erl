@@ -6,8 +6,10 @@
 
 -behaviour(supervisor).
 
--export([child_spec/0, find/1, find/2]).
+-export([child_spec/0, find/1, find/2, subscribe/3]).
 -export([start_link/0, init/1]).
+
+-define(RETRY_MS, 100).
 
 -spec child_spec() -> supervisor:child_spec().
 child_spec() ->
@@ -24,6 +26,21 @@ find(Module, Name) ->
     case whereis(Name) of
         undefined -> start(Module, Name);
         Pid -> Pid
+    end.
+
+%% @doc Sends such a server the cast `{subscribe, self(), Request}'.  The caller has to subscribe
+%% again after `{Module, _, process, _, _}'.  That message also comes while the holt application is
+%% stopped, which an entity type outlives.
+-spec subscribe(module(), Name :: atom(), Request :: term()) -> ok.
+subscribe(Module, Name, Request) ->
+    try find(Module, Name) of
+        Server ->
+            _ = monitor(process, Server, [{tag, Module}]),
+            gen_server:cast(Server, {subscribe, self(), Request})
+    catch
+        exit:Reason ->
+            _ = erlang:send_after(?RETRY_MS, self(), {Module, none, process, none, Reason}),
+            ok
     end.
 
 -spec start(module(), Name :: atom()) -> pid().

@@ -15,8 +15,6 @@
 %% For spawn
 -export([check/3]).
 
--define(NO_MONITOR_MS, 100).
-
 -type config() :: holt_entity_config:config().
 -type ask() :: {ask, Monitor :: pid(), holt_store_health:doubt_id()}.
 
@@ -34,19 +32,10 @@ is_needed(#{sandbox := IsSandbox, store := Store}) ->
     not IsSandbox andalso holt_entity_store:map(Store) =:= none.
 
 %% @doc Subscribes the calling host, which gets the casts `{has_database, boolean()}'.  It has to
-%% subscribe again after `{holt_store_monitor, _, process, _, _}'.  That message also comes while
-%% the holt application is stopped, which an entity type outlives.
+%% subscribe again after `{holt_store_monitor, _, process, _, _}'.
 -spec subscribe(config()) -> ok.
 subscribe(#{store := Store} = Config) ->
-    try holt_writer_sup:find(?MODULE, holt_entity_store:monitor(Store)) of
-        Monitor ->
-            _ = monitor(process, Monitor, [{tag, ?MODULE}]),
-            gen_server:cast(Monitor, {subscribe, self(), Config})
-    catch
-        exit:Reason ->
-            _ = erlang:send_after(?NO_MONITOR_MS, self(), {?MODULE, none, process, none, Reason}),
-            ok
-    end.
+    holt_writer_sup:subscribe(?MODULE, holt_entity_store:monitor(Store), Config).
 
 %% @doc Passes on what a host has got from a peer's monitor.
 -spec ask(ask(), config()) -> ok.

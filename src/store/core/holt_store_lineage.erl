@@ -13,19 +13,19 @@
 %% the older ones.  So of two groups that meet, only the younger can be refused, and a cluster keeps
 %% its age through any number of deploys.
 %%
-%% A lineage whose entities have been called counts as older than all others.  A stray node that
+%% A lineage whose entities have had a request counts as older than all others.  A stray node that
 %% has merely booted first would otherwise take the place of the cluster that serves.
 %%
 %% A refusal outlasts the peer that has caused it.  It ends when a node of the oldest lineage that
 %% is present finds the row.
 -module(holt_store_lineage).
 
--export([new/1, next/2, step/2, verdict/1, lineage/1, met/1, retry_ms/1]).
+-export([new/1, new/2, next/2, step/2, verdict/1, lineage/1, met/1, retry_ms/1]).
 
 -export_type([state/0, lineage/0, verdict/0, work/0, event/0, answer/0]).
 
 %% A node that waits for its store or its migration tries again sooner than one that only lacks
-%% evidence.  Each look at hidden rows is an error in the database's log.
+%% evidence.  Each look at hidden rows may be an error in the database's log.
 -define(SOON_MS, 500).
 -define(LATER_MS, 5000).
 
@@ -59,7 +59,8 @@
     first :: lineage(),
     table = unknown :: table() | unknown,
     is_called = false :: boolean(),
-    needs_survey = true :: boolean(),
+    %% A doubt waits for `retry', so that loads which keep failing cannot put off other work.
+    needs_survey = true :: boolean() | at_retry,
     own = new :: new | {passed, lineage()} | {refused, By :: node()},
     peers = #{} :: #{node() => lineage() | none | silent},
     %% The peers that are not compared again until `retry'.
@@ -72,6 +73,11 @@
 -spec new(First :: lineage()) -> state().
 new(First) ->
     #state{first = First}.
+
+%% @doc Returns the state after a restart, which keeps only a refusal.
+-spec new(First :: lineage(), Before :: verdict()) -> state().
+new(First, {refused, {other_rows, Node}}) -> #state{first = First, own = {refused, Node}};
+new(First, _NotRefused) -> new(First).
 
 -spec verdict(state()) -> verdict().
 verdict(#state{own = {refused, Node}}) -> {refused, {other_rows, Node}};
@@ -124,6 +130,8 @@ retry_ms(#state{table = {unfit, {rows_hidden, _}}}) ->
     ?LATER_MS;
 retry_ms(#state{table = {_FailedOrUnfit, _Reason}}) ->
     ?SOON_MS;
+retry_ms(#state{needs_survey = at_retry}) ->
+    ?SOON_MS;
 retry_ms(State) ->
     case lacks_evidence(State) of
         true -> ?LATER_MS;
@@ -150,7 +158,7 @@ step(Event, Before) ->
 
 -spec event(event(), state()) -> state().
 %% Once a node has passed, an outage is for the health checks to judge.
-event({surveyed, {failed, _}}, #state{own = Own} = State) when Own =/= new ->
+event({surveyed, {failed, _}}, #state{own = {passed, _}} = State) ->
     State#state{needs_survey = false};
 event({surveyed, Table}, State) ->
     State#state{table = Table, needs_survey = false};
@@ -173,13 +181,13 @@ event({connection, Node}, #state{met = Met} = State) ->
     event({forget, Node}, State#state{met = Met -- [Node]});
 event({forget, Node}, #state{peers = Peers, tried = Tried} = State) ->
     State#state{peers = maps:remove(Node, Peers), tried = Tried -- [Node]};
-event(doubt, #state{table = ok} = State) ->
-    State#state{needs_survey = true};
+event(doubt, #state{table = ok, needs_survey = false} = State) ->
+    State#state{needs_survey = at_retry};
 event(doubt, State) ->
     State;
-event(retry, #state{table = Table, needs_survey = IsNeeded, peers = Peers} = State) ->
+event(retry, #state{table = Table, needs_survey = Need, peers = Peers} = State) ->
     Answered = maps:filter(fun(_Node, Said) -> Said =/= silent end, Peers),
-    State#state{needs_survey = IsNeeded orelse Table =/= ok, peers = Answered, tried = []}.
+    State#state{needs_survey = Need =/= false orelse Table =/= ok, peers = Answered, tried = []}.
 
 -spec promoted(lineage()) -> lineage().
 promoted({Ms, Founder}) ->

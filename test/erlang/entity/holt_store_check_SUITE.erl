@@ -21,12 +21,17 @@ all() ->
     [
         node_on_a_copy_is_refused,
         hidden_rows_are_not_taken_for_missing,
+        policy_by_row_fails_only_the_hidden_entities,
         node_without_the_migration_takes_no_entities,
         default_store_beside_a_database_is_logged
     ] ++
         holt_ct:extended([
             node_that_connects_late_is_refused,
             idle_stray_that_booted_first_is_refused,
+            casts_count_as_use,
+            calls_of_a_call_only_node_count_as_use,
+            only_requests_of_a_newcomer_wait_for_the_check,
+            refusal_outlasts_restarts,
             drained_and_busy_peer_still_refuses,
             option_admits_a_deliberate_move,
             refusal_waits_for_evidence,
@@ -38,6 +43,7 @@ all() ->
 init_per_suite(Config) ->
     WithDb = [{db, holt_ct_postgres:start()} | Config],
     sql(WithDb, "CREATE TABLE staging ()"),
+    sql(WithDb, "CREATE ROLE reader"),
     WithDb.
 
 end_per_suite(Config) -> holt_ct_postgres:stop(proplists:get_value(db, Config)).
@@ -96,6 +102,9 @@ node_that_connects_late_is_refused(Config) ->
 idle_stray_that_booted_first_is_refused(Config) ->
     #{nodes := [Stray], cluster := Cluster} = cluster(1, children(Config, staging, #{})),
     await_readiness(ok, Stray),
+    %% This is how the poller and the alarms of a copied database reach an entity.
+    Wake = #{timeout => 30000, retry => false, confirm => false},
+    {ok, _} = call(Stray, holt_target_entity, request, [?E, due, wake, Wake]),
     Options = #{connect => false, children => children(Config, holt_store, #{})},
     A = holt_test:add_node(Cluster, Options),
     ?assertEqual([1], add(A, ?IDS)),
@@ -104,6 +113,71 @@ idle_stray_that_booted_first_is_refused(Config) ->
     ?assertEqual([2], add(A, ?IDS)),
     await_readiness(refused_by(A), Stray),
     await_readiness(ok, A).
+
+casts_count_as_use(Config) ->
+    #{nodes := [A], cluster := Cluster} = cluster(1, children(Config, holt_store, #{})),
+    ok = call(A, holt_entity, cast, [?E, 1, {add, n}]),
+    await_equal({ok, #{n => 1}}, fun() -> call(A, holt_entity, peek, [?E, 1]) end),
+    used_stray_is_refused_by(A, Cluster, Config).
+
+calls_of_a_call_only_node_count_as_use(Config) ->
+    #{nodes := [A], cluster := Cluster} = cluster(1, children(Config, holt_store, #{})),
+    Caller = holt_test:add_node(Cluster, #{env => [{holt, [{hosting, false}]}]}),
+    ?assertEqual([1], add(Caller, [1])),
+    ok = holt_test:shutdown(Caller),
+    used_stray_is_refused_by(A, Cluster, Config).
+
+used_stray_is_refused_by(Node, Cluster, Config) ->
+    Options = #{connect => false, children => children(Config, staging, #{})},
+    Stray = holt_test:add_node(Cluster, Options),
+    ?assertEqual([1], add(Stray, [2])),
+    true = call(Stray, net_kernel, connect_node, [Node]),
+    await_readiness(refused_by(Node), Stray),
+    await_readiness(ok, Node).
+
+%% The suspended server stands for one that waits for a frozen peer, or for a slow statement.
+only_requests_of_a_newcomer_wait_for_the_check(Config) ->
+    #{nodes := [A], cluster := Cluster} = cluster(1, children(Config, holt_store, #{})),
+    ?assertEqual([1], add(A, ?IDS)),
+    #{store := Store} = call(A, holt_entity_config, find, [?E]),
+    Server = call(A, erlang, whereis, [holt_entity_store:checker(Store)]),
+    ok = call(A, sys, suspend, [Server]),
+    New = holt_test:add_node(Cluster),
+    await_equal(2, fun() -> length(call(A, holt_nif, members, [?E])) end),
+    Get = fun(Node, Ms) ->
+        Call = fun(Id) -> catch holt_entity:call(?E, Id, get, Ms) end,
+        [State || {_, #{} = State} <- call(Node, holt_parallel, map, [Call, ?IDS, 30000])]
+    end,
+    ?assertEqual([#{n => 1} || _ <- ?IDS], Get(A, 5000)),
+    ?assertEqual([], Get(New, 12000)),
+    {_, Queued} = call(A, erlang, process_info, [Server, message_queue_len]),
+    ?assert(Queued < length(?IDS)),
+    ok = call(A, sys, resume, [Server]),
+    ?assertEqual([2], add(New, ?IDS)).
+
+refusal_outlasts_restarts(Config) ->
+    #{nodes := [A], cluster := Cluster} = cluster(1, children(Config, holt_store, #{})),
+    await_readiness(ok, A),
+    New = holt_test:add_node(Cluster, #{children => children(Config, staging, #{})}),
+    await_readiness(refused_by(A), New),
+    ok = holt_test:shutdown(A),
+    AssertRefused = fun() ->
+        ?assertExit({{store_error, {other_rows, A}}, _}, call(New, holt_entity, peek, [?E, 1])),
+        await_readiness(refused_by(A), New),
+        ?assertExit({no_node_available, _}, call(New, holt_entity, call, [?E, 1, get, 1000]))
+    end,
+    [restart(New, Id) || #{id := Id} <- tl(children(Config, staging, #{}))],
+    AssertRefused(),
+    ok = call(New, application, stop, [holt]),
+    ok = call(New, application, start, [holt]),
+    AssertRefused(),
+    ?assertEqual([], sql(Config, "SELECT key FROM staging WHERE kind = '$singleton'")),
+
+    %% The corrected store is checked anew.
+    ok = call(New, supervisor, terminate_child, [holt_test_app, ?E]),
+    Corrected = (type(#{store => holt_ct_postgres:store(#{})}))#{id := corrected},
+    {ok, _} = call(New, supervisor, start_child, [holt_test_app, Corrected]),
+    ?assertEqual([1], add(New, [1])).
 
 drained_and_busy_peer_still_refuses(Config) ->
     #{nodes := [A], cluster := Cluster} = cluster(1, children(Config, holt_store, #{})),
@@ -166,15 +240,7 @@ nodes_that_boot_at_once_agree(Config) ->
     await_equal([], Probes).
 
 hidden_rows_are_not_taken_for_missing(Config) ->
-    sql(Config, "CREATE ROLE reader"),
-    sql(Config, "GRANT ALL ON holt_store TO reader"),
-    #{port := Port} = proplists:get_value(db, Config),
-    Query = {holt_store_monitor_SUITE, query_as_reader, [Port]},
-    #{nodes := [A]} = cluster(1, [type(#{store => {holt_store_postgres, #{query => Query}}})]),
-    Restart = fun() ->
-        ok = call(A, supervisor, terminate_child, [holt_test_app, ?E]),
-        {ok, _} = call(A, supervisor, restart_child, [holt_test_app, ?E])
-    end,
+    A = node_as_reader(Config),
     ?assertEqual([1], add(A, [1])),
     ok = call(A, holt_entity, stop, [?E, 1]),
 
@@ -185,12 +251,12 @@ hidden_rows_are_not_taken_for_missing(Config) ->
     ?assertExit({{store_error, Hidden}, _}, call(A, holt_entity, count, [?E])),
 
     sql(Config, "CREATE POLICY reads ON holt_store FOR SELECT USING (true)"),
-    Restart(),
+    restart(A, ?E),
     await_readiness({error, [{no_store, ?E, Hidden}]}, A),
 
     %% A policy for this one type is enough, also while the type has no rows.
     sql(Config, "CREATE POLICY own ON holt_store USING (kind = 'holt_ct_entity')"),
-    Restart(),
+    restart(A, ?E),
     await_readiness(ok, A),
     ?assertEqual([1, 2], add(A, [1, 2])),
     sql(Config, "DELETE FROM holt_store"),
@@ -202,7 +268,61 @@ hidden_rows_are_not_taken_for_missing(Config) ->
     [sql(Config, ["DROP POLICY ", Policy, " ON holt_store"]) || Policy <- ["own", "reads"]],
     ?assertExit({{store_error, Hidden}, _}, call(A, holt_entity, peek, [?E, 4])),
     Queries = [list, count, versions, migrate_all],
-    [?assertExit({{store_error, Hidden}, _}, call(A, holt_entity, F, [?E])) || F <- Queries].
+    [?assertExit({{store_error, Hidden}, _}, call(A, holt_entity, F, [?E])) || F <- Queries],
+
+    %% A read-only database cannot run the test by insert.
+    ok = call(A, persistent_term, put, [{?MODULE, read_only}, <<"on">>]),
+    [?assertExit({{store_error, Hidden}, _}, call(A, holt_entity, F, [?E])) || F <- Queries],
+    sql(Config, "CREATE POLICY others ON holt_store USING (kind = 'other')"),
+    [?assertExit({{store_error, _}, _}, call(A, holt_entity, F, [?E])) || F <- Queries],
+    sql(Config, "DELETE FROM holt_store"),
+    sql(Config, "CREATE POLICY own ON holt_store TO reader USING (true)"),
+    ?assertEqual(0, call(A, holt_entity, count, [?E])).
+
+%% The rows from before the column have no tenant.
+policy_by_row_fails_only_the_hidden_entities(Config) ->
+    A = node_as_reader(Config),
+    Old = [2, 7],
+    ?assertEqual([1], add(A, Old)),
+    [ok = call(A, holt_entity, stop, [?E, Id]) || Id <- Old],
+    sql(Config, "ALTER TABLE holt_store ADD tenant text"),
+    sql(Config, "ALTER TABLE holt_store ALTER tenant SET DEFAULT 'shop'"),
+    sql(Config, "CREATE POLICY own ON holt_store USING (tenant = 'shop')"),
+    sql(Config, "ALTER TABLE holt_store ENABLE ROW LEVEL SECURITY"),
+    Hidden = {store_error, {hidden_by_policy, <<"holt_store">>}},
+    ?assertExit({Hidden, _}, call(A, holt_entity, peek, [?E, 2])),
+
+    ?assertEqual([1], add(A, [visible])),
+    Get = fun(Id) -> catch holt_entity:call(?E, Id, get, 30000) end,
+    Results = lists:sort(call(A, holt_parallel, map, [Get, lists:seq(1, 8), 30000])),
+    ?assertEqual(Old, [Id || {Id, {'EXIT', {Why, _}}} <- Results, Why =:= Hidden]),
+    ?assertEqual(lists:seq(1, 8) -- Old, [Id || {Id, #{}} <- Results]),
+    ?assertEqual(error, call(A, holt_entity, peek, [?E, missing])),
+    ?assertEqual(ok, call(A, holt_cluster, readiness, [])),
+
+    sql(Config, "ALTER POLICY own ON holt_store USING (holt_store::text LIKE '%shop)')"),
+    ?assertExit({Hidden, _}, call(A, holt_entity, peek, [?E, 2])),
+    sql(Config, "UPDATE holt_store SET tenant = 'shop'"),
+    ?assertEqual([2], add(A, Old)),
+    ?assertEqual([[3]], sql(Config, "SELECT count(*) FROM holt_store WHERE kind NOT LIKE '$%'")).
+
+node_as_reader(Config) ->
+    sql(Config, "GRANT ALL ON holt_store TO reader"),
+    #{port := Port} = proplists:get_value(db, Config),
+    Query = {?MODULE, query_as_reader, [Port]},
+    #{nodes := [Node]} = cluster(1, [type(#{store => {holt_store_postgres, #{query => Query}}})]),
+    Node.
+
+query_as_reader(Port, Sql, Parameters) ->
+    Set = <<
+        "SELECT set_config('role', 'reader', false),"
+        " set_config('default_transaction_read_only', $1::text, false)"
+    >>,
+    Mode = persistent_term:get({?MODULE, read_only}, <<"off">>),
+    {_, Reader} = holt_ct_postgres:execute(Set, [Mode], holt_ct_postgres:connect(Port)),
+    {Result, {Db, _}} = holt_ct_postgres:execute(Sql, Parameters, Reader),
+    ok = pgsql:terminate(Db),
+    Result.
 
 node_without_the_migration_takes_no_entities(Config) ->
     Type = holt_ct_lot,
@@ -258,6 +378,10 @@ children(Config, Table, Options) ->
 
 pool(Config) ->
     holt_ct_postgres:pool(proplists:get_value(db, Config)).
+
+restart(Node, Child) ->
+    ok = call(Node, supervisor, terminate_child, [holt_test_app, Child]),
+    {ok, _} = call(Node, supervisor, restart_child, [holt_test_app, Child]).
 
 refused_by(Node) ->
     {error, [{no_store, Name, {other_rows, Node}} || Name <- [?E, job]]}.

@@ -56,6 +56,19 @@ newcomer_never_passes_beside_a_peer_with_other_rows_test_() ->
         ?assertEqual([1, 2], having(refused, settle(lists:foldl(Step, Joined, lists:seq(1, 60)))))
     end).
 
+refusal_outlasts_a_restart_until_a_peer_finds_the_rows_test() ->
+    _ = rand:seed(exsss, 1),
+    Alone = stop(1, settle(boot(2, copy, true, settle(boot(1, main, true, #{}))))),
+    Restarted = settle(rounds(act(restart, 2, act(outage, 2, Alone)))),
+    ?assertEqual([2], having(refused, Restarted)),
+    ?assertEqual([2, 3], having(passed, settle(boot(3, copy, true, Restarted)))).
+
+doubts_do_not_put_off_a_comparison_test() ->
+    _ = rand:seed(exsss, 1),
+    Met = maps:merge(settle(boot(1, main, true, #{})), settle(boot(2, copy, true, #{}))),
+    Step = fun(_, World) -> act(work, 2, act(doubt, 2, World)) end,
+    ?assertEqual([2], having(refused, lists:foldl(Step, Met, lists:seq(1, 10)))).
+
 peer_without_its_store_blocks_no_deploy_test() ->
     _ = rand:seed(exsss, 1),
     Refused = settle(boot(1, copy, true, settle(boot(9, main, true, #{})))),
@@ -77,7 +90,7 @@ seeds(Run) ->
     {timeout, 120, fun() -> lists:foreach(Try, lists:seq(1, ?SEEDS)) end}.
 
 run(Start, Dbs, Rule) ->
-    Actions = [connect, disconnect, outage, call, retry, retry | lists:duplicate(25, work)],
+    Actions = [connect, disconnect, outage, restart, call, doubt, retry, retry],
     Step = fun(Time, World) ->
         ok = Rule(World),
         Names = maps:keys(World),
@@ -87,7 +100,7 @@ run(Start, Dbs, Rule) ->
             3 ->
                 stop(pick(Names), World);
             _ ->
-                act(pick(Actions), pick(Names), World)
+                act(pick(Actions ++ lists:duplicate(25, work)), pick(Names), World)
         end
     end,
     lists:foldl(Step, Start, lists:seq(1, ?STEPS)).
@@ -125,6 +138,13 @@ act(disconnect, Name, #node{inbox = Inbox} = Node, World) ->
     (notify(peers(Name, World), Name, World))#{Name := Alone};
 act(call, Name, _Node, World) ->
     step(called, Name, World);
+act(doubt, Name, #node{answer = none}, World) ->
+    step(doubt, Name, World);
+act(doubt, _Name, _Busy, World) ->
+    World;
+act(restart, Name, #node{state = State} = Node, World) ->
+    New = holt_store_lineage:new({?STEPS, rand:uniform()}, holt_store_lineage:verdict(State)),
+    World#{Name := Node#node{state = New, answer = none}};
 act(outage, Name, Node, World) ->
     World#{Name := Node#node{is_up = not Node#node.is_up}};
 act(retry, Name, #node{answer = none, state = State}, World) ->
