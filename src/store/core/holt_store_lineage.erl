@@ -224,8 +224,16 @@ judge(Answers, State) ->
         [{Oldest, Node} | _] ->
             case lists:keymember({same, Oldest}, 2, Answers) of
                 true -> adopt(Oldest, State);
-                false -> State#state{own = {refused, Node}}
+                false -> refuse(Node, State)
             end
+    end.
+
+%% Each new verdict is logged, so a refusal names the same peer while that one is present.
+-spec refuse(node(), state()) -> state().
+refuse(Node, #state{own = Own, peers = Peers} = State) ->
+    case Own of
+        {refused, By} when map_get(By, Peers) =:= map_get(Node, Peers) -> State;
+        _ -> State#state{own = {refused, Node}}
     end.
 
 %% Another node on the wrong database may have passed for lack of evidence.

@@ -63,6 +63,14 @@ refusal_outlasts_a_restart_until_a_peer_finds_the_rows_test() ->
     ?assertEqual([2], having(refused, Restarted)),
     ?assertEqual([2, 3], having(passed, settle(boot(3, copy, true, Restarted)))).
 
+refusal_names_one_peer_while_that_is_present_test() ->
+    _ = rand:seed(exsss, 1),
+    Refused = settle(boot(3, copy, true, settle(boot(2, main, true, #{})))),
+    Joined = settle(boot(1, main, true, Refused)),
+    Verdict = fun(World) -> holt_store_lineage:verdict(state(3, World)) end,
+    ?assertEqual({refused, {other_rows, 2}}, Verdict(Joined)),
+    ?assertEqual({refused, {other_rows, 1}}, Verdict(settle(stop(2, Joined)))).
+
 doubts_do_not_put_off_a_comparison_test() ->
     _ = rand:seed(exsss, 1),
     Met = maps:merge(settle(boot(1, main, true, #{})), settle(boot(2, copy, true, #{}))),
