@@ -24,6 +24,7 @@
 
 -export_type([member/0, member_info/0, peer_info/0, refused/0, named/0, ready_options/0]).
 -export_type([attributes/0, new_attributes/0, readiness_options/0, not_ready/0, instance/0]).
+-export_type([problem/0]).
 -export_type([status/0, node_status/0, node_state/0, instance_status/0, kind/0, counts/0]).
 -export_type([member_status/0, note/0, down/0, down_state/0, node_readiness/0, store/0]).
 
@@ -82,8 +83,19 @@
     | {too_few_members, Found :: pos_integer(), Required :: pos_integer()}.
 %% A reason why this node is not ready; see {@link readiness/1}.
 
--type status() :: #{node := node(), nodes := [node_status()], instances := [instance_status()]}.
+-type status() :: #{
+    node := node(),
+    problems := [problem()],
+    nodes := [node_status()],
+    instances := [instance_status()]
+}.
 %% The cluster as `node' sees it; see {@link status/0}.
+
+-type problem() :: #{
+    kind := atom(), subject := term(), node := node(), since := integer(), message := binary()
+}.
+%% Something that is wrong on `node', and has been `since' this Unix time in milliseconds. The
+%% troubleshooting guide (docs/guides/troubleshooting.md) explains each kind.
 
 -type node_status() :: #{node := node(), state := node_state(), readiness := node_readiness()}.
 
@@ -708,7 +720,9 @@ info(Instance) ->
         Info -> maps:merge(Info#{name => Instance}, holt_contest:counts(Instance))
     end.
 
-%% @doc Returns the nodes with their readiness, and each instance of this node with its members.
+%% @doc Returns the cluster's problems, its nodes, and each instance of this node with its members.
+%%
+%% `problems' is empty when all is well. Likely causes come before their consequences.
 %%
 %% An entity type or a singleton is one instance. The numbers come from the local replicas, so the
 %% time does not grow with the number of entities or names. The connected nodes are asked in
@@ -727,7 +741,8 @@ status() ->
 
 %% @doc Prints {@link status/0} as a table for each instance, and returns `ok'.
 %%
-%% The nodes that are not ready come first. A table shows the members, their state, and the names,
+%% The problems and the nodes that are not ready come first.
+%% A table shows the members, their state, and the names,
 %% children or active entities of each. Below it are up to ten children that are down, with the
 %% reason, and the number of the rest. The output goes to the caller's group leader. It is meant for
 %% people, and its form may change.

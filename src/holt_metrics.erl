@@ -40,7 +40,8 @@ collect() ->
     Names = lists:sort([Name || {Name, _OrphanMs} <- holt_nif:instances()]),
     Samples = maps:groups_from_list(
         fun({Metric, _, _}) -> Metric end,
-        lists:append([samples(Name) || Name <- Names]) ++ holt_discovery_metrics:samples()
+        lists:append([samples(Name) || Name <- Names]) ++ holt_problem_metrics:samples(Names) ++
+            holt_discovery_metrics:samples()
     ),
     [
         #{
@@ -83,7 +84,7 @@ metrics() ->
             {losers_killed, counter, processes, <<"Conflict losers killed after the grace time">>},
             {undecodable_reads, counter, values, <<"Reads of values that this VM cannot decode">>}
         ] ++ holt_entity_metrics:metrics() ++ holt_reports:metrics() ++
-        holt_discovery_metrics:metrics().
+        holt_problem_metrics:metrics() ++ holt_discovery_metrics:metrics().
 
 -spec samples(atom()) -> [{Metric :: atom(), Labels :: map(), integer()}].
 samples(Name) ->

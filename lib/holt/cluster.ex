@@ -441,11 +441,14 @@ defmodule Holt.Cluster do
   defdelegate info(instance), to: :holt_cluster
 
   @doc """
-  Returns the nodes with their readiness, and each instance of this node with its members.
+  Returns the cluster's problems, its nodes, and each instance of this node with its members.
 
   The result is a `t::holt_cluster.status/0`:
 
     * `:node` - this node.
+    * `:problems` - a map for each [problem](docs/guides/troubleshooting.md#problems) of any node,
+      with `:kind`, `:subject`, `:node`, `:since` in Unix milliseconds, and `:message`. The list is
+      empty when all is well. Likely causes come before their consequences.
     * `:nodes` - a map for each node, with `:node`, `:state` and `:readiness`. The readiness is what
       the node's last call of `readiness/1` would return now. It is `:not_checked` in place of `:ok`
       if there has been no such call, and `:unknown` without an answer.

@@ -7,6 +7,7 @@
 -module(holt_node_facts).
 
 -export([new_table/0, get/1, put/2, put_new/2, forget/2, forget_all_of/1]).
+-export([increment/1, take/2]).
 
 %% @doc Creates the table for the calling process.
 -spec new_table() -> ok.
@@ -39,6 +40,24 @@ put_new(Key, Value) ->
         ets:insert_new(?MODULE, {Key, Value})
     catch
         error:badarg -> false
+    end.
+
+-spec increment(Key :: term()) -> ok.
+increment(Key) ->
+    try ets:update_counter(?MODULE, Key, 1, {Key, 0}) of
+        _Count -> ok
+    catch
+        error:badarg -> ok
+    end.
+
+%% @doc Removes a fact, and returns it.
+-spec take(Key :: term(), Default :: term()) -> term().
+take(Key, Default) ->
+    try ets:take(?MODULE, Key) of
+        [{_, Value}] -> Value;
+        [] -> Default
+    catch
+        error:badarg -> Default
     end.
 
 %% @doc Removes the facts whose key is a pair that ends in this instance.

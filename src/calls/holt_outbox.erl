@@ -36,6 +36,7 @@
 -record(queue, {
     instance :: atom(),
     delivery :: holt_cast_delivery:delivery(),
+    head = none :: holt_oldest:head(),
     %% For the next turn of a held sender.
     timer = none :: reference() | none
 }).
@@ -208,7 +209,8 @@ add_all({Target, _Bytes, Casts}, Sender, Data) ->
 
 -spec new_cast(Message :: term(), Bytes :: pos_integer(), Sender :: pid(), #data{}) -> #cast{}.
 new_cast(Message, Bytes, Sender, #data{next = Number}) ->
-    #cast{message = Message, bytes = Bytes, sender = Sender, number = Number}.
+    Now = os:system_time(millisecond),
+    #cast{message = Message, bytes = Bytes, sender = Sender, number = Number, queued_unix_ms = Now}.
 
 -spec add(holt_target:target(), #cast{}, #data{}) -> #data{}.
 add(Target, #cast{bytes = Bytes, number = Number} = Cast, #data{queues = Queues} = Data) ->
@@ -251,6 +253,7 @@ open({Kind, Address} = Target, #data{queues = Queues} = Data) ->
 -spec close(holt_target:target(), #data{}) -> #data{}.
 close(Target, #data{queues = Queues} = Data) ->
     {Queue, Others} = maps:take(Target, Queues),
+    none = holt_oldest:replace(Queue#queue.head, none),
     ok = count(Target, Queue, -1, 0),
     free_room(?QUEUE_BYTES, Queue, Data#data{queues = Others}).
 
@@ -284,9 +287,16 @@ dispatch(Target, #data{origin = Origin, queues = Queues, couriers = Couriers} = 
             resume_later(Target, Ms, Queue#queue{delivery = Next}, Data);
         {{send, Messages, Attempt}, Next} ->
             Pid = spawn_link(?MODULE, courier, [Target, Messages, Attempt]),
-            Sending = Queue#queue{delivery = Next},
+            Sending = note_head(Target, Queue#queue{delivery = Next}),
             Data#data{queues = Queues#{Target := Sending}, couriers = Couriers#{Pid => Target}}
     end.
+
+-spec note_head(holt_target:target(), #queue{}) -> #queue{}.
+note_head({holt_target_entity, {Type, Id}}, #queue{head = Old, delivery = Delivery} = Queue) ->
+    New = {{cast, Type}, holt_cast_delivery:oldest(Delivery), Id},
+    Queue#queue{head = holt_oldest:replace(Old, New)};
+note_head(_OtherKind, Queue) ->
+    Queue.
 
 %% A timer that is running may be for a pause that has been cut short.
 -spec resume_later(holt_target:target(), Ms :: pos_integer(), #queue{}, #data{}) -> #data{}.

@@ -14,7 +14,7 @@
 
 -type config() :: holt_entity_config:config().
 -type row() :: holt_store:alarm().
--type data() :: {config(), holt_alarm_memory:memory()}.
+-type data() :: {config(), holt_alarm_memory:memory(), holt_oldest:head()}.
 
 -spec start_link(config()) -> gen_server:start_ret().
 start_link(#{alarms := Name} = Config) ->
@@ -47,13 +47,23 @@ call(#{alarms := Name}, Request) ->
 %% @private
 -spec init(config()) -> {ok, data()}.
 init(#{poll_ms := PollMs} = Config) ->
-    {ok, {Config, holt_alarm_memory:new(PollMs, holt_poller:page_size())}}.
+    {ok, {Config, holt_alarm_memory:new(PollMs, holt_poller:page_size()), none}}.
 
 %% @private
 -spec handle_call(tuple(), gen_server:from(), data()) -> {reply, term(), data()}.
-handle_call(Request, _From, {Config, Memory}) ->
+handle_call(Request, _From, {Config, Memory, Head}) ->
     {Reply, Next} = decide(Request, Config, Memory),
-    {reply, Reply, {Config, Next}}.
+    {reply, Reply, {Config, Next, holt_oldest:replace(Head, head(Config, Next))}}.
+
+-spec head(config(), holt_alarm_memory:memory()) -> holt_oldest:head().
+head(#{name := Type}, Memory) ->
+    case holt_alarm_memory:oldest(Memory) of
+        {Since, {_Due, Key}} ->
+            {ok, Id} = holt_entity_key:decode(Key),
+            {{alarm, Type}, Since, Id};
+        none ->
+            none
+    end.
 
 %% @private
 -spec handle_cast(term(), data()) -> {noreply, data()}.
@@ -62,8 +72,12 @@ handle_cast(_Message, Data) ->
 
 -spec decide(tuple(), config(), Memory) -> {term(), Memory} when
     Memory :: holt_alarm_memory:memory().
-decide({found, Range, Rows}, Config, Memory) ->
-    holt_alarm_memory:found(Range, Rows, view(Config), Memory);
+%% The sweep of a backlog may take an hour, so each page updates the gauge.
+decide({found, Range, Rows}, #{name := Type} = Config, Memory) ->
+    #{now := Now} = View = view(Config),
+    {Ready, Next} = holt_alarm_memory:found(Range, Rows, View, Memory),
+    ok = holt_entity_metrics:set(Type, entity_alarms_overdue, holt_alarm_memory:overdue(Now, Next)),
+    {Ready, Next};
 decide({skip, Last}, Config, Memory) ->
     holt_alarm_memory:skip(Last, view(Config), Memory);
 decide({swept, Began}, Config, Memory) ->

@@ -86,13 +86,15 @@ run(Role, Config) ->
 
 -spec loop(all | recent, Last :: holt_poller:page(), Before :: ok | {error, term()}, config()) ->
     no_return().
-loop(Role, Last, Before, #{name := Name, store := Store, poll_ms := Ms} = Config) ->
+loop(Role, Last, Before, #{store := Store, poll_ms := Ms} = Config) ->
     After = start_of(Role, Last),
     Page = holt_poller:ask(Store, After, {patience(Last), map_get(began, Last), Ms}),
     ok = drop_exits(),
     Result = poll(Role, After, Page, Config),
     case {Role, Before, Result} of
-        {all, ok, {error, Why}} -> ok = holt_entity_log:no_alarms(Name, Why);
+        {all, _, {error, holt_not_running}} -> ok;
+        {all, _, {error, Why}} -> ok = holt_store_outage:failed(Store, poll, Why);
+        {all, {error, _}, ok} -> ok = holt_store_outage:succeeded(Store, poll);
         _ -> ok
     end,
     loop(Role, Page, Result, Config).

@@ -4,15 +4,15 @@
 -module(holt_entity_config).
 
 -export([parse/2, publish/1, find/1, current/1, version/1, kind/1, renamed/2]).
--export([is_entity/1, has_deadlines/1, hosted/0]).
+-export([is_entity/1, has_deadlines/1, hosted/0, default/1]).
 
 -export_type([config/0]).
 
 -type config() :: #{
     name := module(),
     store := holt_entity_store:store(),
-    %% No option has named a store.
-    has_default_store := boolean(),
+    %% `has_default_store': no option has named a store.
+    warnings := #{after_ms := timeout(), has_default_store := boolean()},
     store_check := boolean(),
     idle_ms := timeout(),
     expire_ms := timeout(),
@@ -65,6 +65,8 @@ table() ->
             "milliseconds from 1 on or infinity"},
         {expire_ms, infinity, {integer_or_infinity, 1, 1 bsl 48},
             "milliseconds from 1 on or infinity"},
+        {warn_after_ms, 20000, {integer_or_infinity, 1, 1 bsl 48},
+            "milliseconds from 1 on or infinity"},
         {sandbox, false, boolean},
         {metadata, [], fun holt_entity_carrier:are_keys/1,
             "a list of Logger metadata keys, such as [request_id]"},
@@ -84,6 +86,10 @@ table() ->
         {poll_ms, 1000, {integer, 1, 16#ffffffff}, "milliseconds from 1 on"}
     ].
 
+-spec default(Option :: atom()) -> term().
+default(Option) ->
+    map_get(Option, holt_validator:defaults(table())).
+
 -spec parse(module() | term(), Options :: term()) -> {ok, config()} | {error, holt_error:cause()}.
 parse(Module, Options) ->
     try
@@ -101,11 +107,14 @@ parse(Module, Options) ->
         Store = ok(holt_entity_store:open(map_get(store, Own), Context)),
         _ = map_get(index, Own) andalso check_index(Module, Store),
         %% Each request reads this map, which is faster with at most 32 keys.
-        Kept = maps:without([stored_as, store_concurrency], Own),
+        Kept = maps:without([stored_as, store_concurrency, warn_after_ms], Own),
         {ok, Kept#{
             name => Module,
             names => Names,
-            has_default_store => not is_map_key(store, Chosen),
+            warnings => #{
+                after_ms => map_get(warn_after_ms, Own),
+                has_default_store => not is_map_key(store, Chosen)
+            },
             version_fun => VersionFun,
             context := ok(holt_entity_carrier:parse(map_get(context, Own))),
             incarnation => erlang:phash2({node(), os:system_time()}, 1 bsl 32),

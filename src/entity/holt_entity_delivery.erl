@@ -28,6 +28,9 @@
     receiver :: address(),
     kind :: holt_entity_outbox:kind(),
     stream :: stream(),
+    %% The last number and the time of each parcel that has not been applied.
+    times = queue:new() :: queue:queue({pos_integer(), UnixMs :: integer()}),
+    head = none :: holt_oldest:head(),
     courier :: holt_entity_courier:courier()
 }).
 
@@ -41,9 +44,15 @@ address(Releases, Sender, Writer, Couriers) ->
     Address = fun({Stream, Message}, Before) ->
         {Pid, After} = courier(Stream, Message, {Sender, Writer}, Before),
         _ = Message =:= close orelse holt_sandbox_work:note(element(2, Sender), {courier, Pid}),
-        {{{Pid, ?MODULE}, Message, plain}, After}
+        {{{Pid, ?MODULE}, with_time(Message), plain}, After}
     end,
     lists:mapfoldl(Address, Couriers, Releases).
+
+%% A courier that waits for its receiver reads no messages.
+-spec with_time(Order) -> Order | {parcel, holt_entity_outbox:parcel(), UnixMs :: integer()} when
+    Order :: holt_entity_courier:order().
+with_time({parcel, Parcel}) -> {parcel, Parcel, os:system_time(millisecond)};
+with_time(Order) -> Order.
 
 -spec courier(stream(), holt_entity_courier:order(), {address(), Writer :: pid()}, couriers()) ->
     {pid(), couriers()}.
@@ -158,8 +167,8 @@ deliver(#data{entity = Entity} = Data) ->
 -spec loop(#data{}) -> no_return().
 loop(#data{entity = Entity, courier = Courier} = Data) ->
     receive
-        {?MODULE, {parcel, _} = Event} ->
-            loop(resume_pause(step(Event, Data)));
+        {?MODULE, {parcel, Parcel, Ms}} ->
+            loop(resume_pause(step({parcel, Parcel}, add_time(Parcel, Ms, Data))));
         {?MODULE, Event} ->
             loop(step(Event, Data));
         {'DOWN', _, process, Entity, Reason} ->
@@ -168,6 +177,25 @@ loop(#data{entity = Entity, courier = Courier} = Data) ->
         _Late ->
             loop(Data)
     after holt_entity_courier:wait_ms(holt_deadline:new(0), Courier) -> loop(step(timeout, Data))
+    end.
+
+%% A row has only the time of a stream's first cast.  The others that were loaded count from then.
+-spec add_time(holt_entity_outbox:parcel(), UnixMs :: integer(), #data{}) -> #data{}.
+add_time(#{first := First, casts := Casts, stream := Stream}, Ms, #data{times = Times} = Data) ->
+    Opened = [{1, min(Ms, holt_entity_outbox:opened_ms(Stream))} || First =:= 1],
+    Longer = lists:foldl(fun queue:in/2, Times, Opened ++ [{First + length(Casts) - 1, Ms}]),
+    note_head(0, Data#data{times = Longer}).
+
+-spec note_head(Applied :: non_neg_integer(), #data{}) -> #data{}.
+note_head(Applied, #data{times = Times, head = Old} = Data) ->
+    case queue:peek(Times) of
+        {value, {Last, _Ms}} when Last =< Applied ->
+            note_head(Applied, Data#data{times = queue:drop(Times)});
+        {value, {_Last, Ms}} ->
+            {Type, Id} = current_address(Data#data.receiver, Data#data.kind),
+            Data#data{head = holt_oldest:replace(Old, {{cast, Type}, Ms, Id})};
+        empty ->
+            Data#data{head = holt_oldest:replace(Old, none)}
     end.
 
 -spec resume_pause(#data{}) -> #data{}.
@@ -199,7 +227,11 @@ execute({deliver, Delivery}, Data) ->
     end;
 execute(close, Data) ->
     step({result, close(Data)}, Data);
-execute(exit, #data{sender = {_, Id}}) ->
+execute({passed, Number}, #data{sender = Sender, stream = Stream} = Data) ->
+    ok = holt_entity_stuck:forget({Sender, {cast, Stream, Number}}),
+    note_head(Number, Data);
+execute(exit, #data{sender = {_, Id}, head = Head}) ->
+    none = holt_oldest:replace(Head, none),
     ok = holt_sandbox_work:forget(Id, {courier, self()}),
     exit(normal);
 execute(Effect, Data) ->
@@ -215,8 +247,6 @@ perform({report, _} = Event, #data{entity = Entity}) ->
 perform({notify, Alias}, _Data) ->
     Alias ! {Alias, done},
     ok;
-perform({passed, Number}, #data{sender = Sender, stream = Stream}) ->
-    holt_entity_stuck:forget({Sender, {cast, Stream, Number}});
 perform({failed, {Number, Cast}, Why, Figures}, #data{sender = Sender} = Data) ->
     #data{receiver = Receiver, stream = Stream} = Data,
     #{failures := Failures, casts := Count, backoff_ms := Ms} = Figures,

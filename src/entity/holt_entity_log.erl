@@ -5,10 +5,13 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([event/5, notice/3, failed/3, dropped/4, dropped_in_stop/3, no_alarms/2, cast_failed/4]).
+-export([event/5, notice/3, failed/3, dropped/4, dropped_in_stop/3, cast_failed/4]).
 -export([alarm_failed/5, context_failed/4]).
--export([status/2, not_synchronized/2, killed/3, shared_table/1, store_checked/1]).
+-export([not_synchronized/2, killed/3, shared_table/1]).
 -export([store_forgotten/2]).
+
+%% An overload ends when no request has been refused for so long.
+-define(OVERLOAD_MS, 5000).
 
 -define(ALARM_TIMES, "whole milliseconds below 2^62, {at, UnixMs}, {at, DateTime} or cancel").
 
@@ -42,6 +45,14 @@ failed(Name, Id, Why) when Why =:= fenced; Why =:= {outcome_unknown, fenced} ->
             ),
     ok;
 failed(Name, Id, Why) ->
+    #{store := Store, sandbox := IsSandbox} = holt_entity_config:find(Name),
+    case not IsSandbox andalso holt_store_outage:explains(Store, Why) of
+        {true, Reason} -> holt_store_outage:failed(Store, entity, Reason);
+        false -> failed_alone(Name, Id, Why)
+    end.
+
+-spec failed_alone(module(), Id :: term(), holt_entity:failure()) -> ok.
+failed_alone(Name, Id, Why) ->
     _ =
         may_say(Name, Id, states) andalso
             ?LOG_ERROR(
@@ -113,17 +124,14 @@ context_failed(Name, Module, Function, Why) ->
 overloaded(Name, Id) ->
     ok = holt_entity_metrics:add(Name, entity_refusals, 1),
     ok = event(Name, Id, overload, #{count => 1}, #{}),
-    case holt_log:may_say(Name, calls) of
-        true ->
-            ?LOG_WARNING(
-                "holt: entity ~ts refuses a call or puts off a cast, because "
-                "too many are waiting for it or its store, or too many of its casts are unsent",
-                [subject(Name, Id)],
-                meta(Name, Id, #{})
-            );
-        false ->
-            ok
+    case is_in_outage(Name) of
+        true -> ok;
+        false -> holt_conditions:note({overloaded, Name}, Id, ?OVERLOAD_MS)
     end.
+
+-spec is_in_outage(module()) -> boolean().
+is_in_outage(Name) ->
+    holt_store_outage:is_known(map_get(store, holt_entity_config:find(Name))).
 
 -spec dropped(module(), Id :: term(), Count :: pos_integer(), Why :: term()) -> ok.
 dropped(Name, Id, Count, Why) ->
@@ -158,7 +166,7 @@ when
 cast_failed({Name, Id}, {Type, To}, Why, #{failures := Failures, casts := Count} = Figures) ->
     Metadata = #{receiver => {Type, holt_entity_sandbox:id(To)}, reason => Why},
     ok = event(Name, Id, cast_failure, Figures#{count => 1}, Metadata),
-    case may_say(Name, Id, messages) of
+    case not is_in_outage(Name) andalso may_say(Name, Id, messages) of
         true ->
             ?LOG_WARNING(
                 "holt: entity ~ts: a stored cast to ~ts has failed and will be repeated "
@@ -186,43 +194,6 @@ casts_not_stored(Name, Id, Max) ->
                 meta(Name, Id, #{})
             );
         false ->
-            ok
-    end.
-
--spec no_alarms(module(), Reason :: term()) -> ok.
-no_alarms(Name, Reason) ->
-    ?LOG_WARNING(
-        "holt: entity type ~ts cannot read its alarms from the store, and keeps trying: ~ts",
-        [holt_error:name(Name), holt_entity_store:explain(Reason)],
-        holt_log:meta(Name, #{})
-    ).
-
-%% @doc Logs that this node has no weight for lack of a database.  A joiner's lack of the map is
-%% part of every deploy.
--spec status(holt_entity_config:config(), holt_attributes:status()) -> ok.
-status(#{name := Name, store := Store}, Status) ->
-    case {Status, holt_store_evidence:last(Store)} of
-        {withheld, {error, Reason}} ->
-            ?LOG_WARNING(
-                "holt: entity type ~ts leaves its entities and alarms to the other nodes, "
-                "until this node can write to the store as they can: ~ts",
-                [holt_error:name(Name), holt_entity_store:explain(Reason)],
-                holt_log:meta(Name, #{})
-            );
-        _ ->
-            ok
-    end.
-
--spec store_checked(holt_entity_config:config()) -> ok.
-store_checked(#{name := Name, host := Host}) ->
-    case holt_store_check:verdict(Host) of
-        {Verdict, Reason} when Verdict =:= unfit; Verdict =:= refused ->
-            ?LOG_ERROR(
-                "holt: entity type ~ts has failed its store check, so this node is not ready: ~ts",
-                [holt_error:name(Name), holt_entity_store:explain(Reason)],
-                holt_log:meta(Name, #{reason => Reason})
-            );
-        _NoEvidence ->
             ok
     end.
 

@@ -44,7 +44,7 @@ metrics() ->
         {entity_refusals, counter, calls, <<"Requests that entities refused as overloaded">>},
         {entity_store_queue, gauge, processes, <<"Entities that wait for the store">>},
         {entity_handler_queue, gauge, processes, <<"Entities that wait for their concurrency">>},
-        {entity_alarms_overdue, gauge, rows, <<"Rows of this node that are due for over a poll">>},
+        {entity_alarms_overdue, gauge, rows, <<"Alarms of this node that are two polls late">>},
         {entity_casts_failing, gauge, receivers, <<"Receivers whose stored casts keep failing">>}
     ].
 

@@ -42,6 +42,7 @@
     writer :: pid(),
     profile :: #profile{},
     key :: binary(),
+    slot :: holt_entity_running:slot(),
     sandbox :: holt_sandbox_times:times() | none,
     couriers = #{} :: holt_entity_delivery:couriers(),
     timer = none :: reference() | none,
@@ -186,6 +187,7 @@ init(Name, Id, ChangedMs) ->
         writer = Writer,
         profile = holt_entity_store:profile(Store),
         key = holt_entity_key:encode(Id),
+        slot = holt_entity_running:new({Name, Id}),
         sandbox = Sandbox,
         members_changed_ms = ChangedMs,
         survey_at = Ms
@@ -311,7 +313,10 @@ take_first(Message, Data) ->
 
 -spec run_call(#run{}, Message :: tuple(), BeganMs :: integer(), #data{}) -> #data{}.
 run_call(Run, {_, From, Call}, BeganMs, #data{config = Config, id = Id, alias = Alias} = Before) ->
-    case holt_entity_callback:run_call(Run, Config, Id, Alias, Before#data.couriers) of
+    ok = holt_entity_running:enter(Before#data.slot),
+    Returned = holt_entity_callback:run_call(Run, Config, Id, Alias, Before#data.couriers),
+    ok = holt_entity_running:leave(Before#data.slot),
+    case Returned of
         {read, Reply} ->
             ok = gen:reply(From, {ok, Reply, self()}),
             Before;
@@ -545,7 +550,9 @@ execute([Effect | Effects], Data) ->
 run(Run, #data{has_spans = true, config = #{name := Type}, id = Id} = Data) ->
     holt_entity_span:handler(Type, Id, Run, fun() -> run(Run, Data#data{has_spans = false}) end);
 run(Run, #data{config = Config, id = Id, alias = Alias, couriers = Couriers} = Data) ->
+    ok = holt_entity_running:enter(Data#data.slot),
     Result = holt_entity_callback:run(Run, Config, Id, Alias, Couriers),
+    ok = holt_entity_running:leave(Data#data.slot),
     ok = holt_entity_places:ask_again(Config, Data#data.question),
     Result.
 

@@ -9,7 +9,7 @@
 -module(holt_entity_stuck).
 
 %% For the metrics
--export([count/2]).
+-export([count/2, heads/0]).
 %% For entities, couriers and pollers
 -export([new_table/0, note/3, failure/1, forget/1, forget_stream/1, forget_alarm/2]).
 -export([alarm_failed/3, alarm_waits/2, wake_failed/4, woken/3, clear/1, purge/0]).
@@ -44,6 +44,8 @@
     %% The types of the sender and the receiver, and their test.
     scope :: {module(), module(), Owner :: pid() | none | '_'} | '_',
     attempts :: pos_integer() | '_' | '$2',
+    %% When the alarm was due, or this node first saw the cast fail.
+    head :: holt_oldest:head() | '_' | '$1',
     expires_ms :: integer() | '_' | '$3',
     witness :: witness() | '_',
     failure :: failure() | '_'
@@ -61,18 +63,25 @@ note(Ref, Attempts, Failure) ->
 
 -spec note(witness(), ref(), Attempts :: pos_integer(), failure()) -> ok.
 note(Witness, {{Type, Id}, _} = Ref, Attempts, #{receiver := {To, _}, why := Why} = Failure) ->
-    Earlier = [Count || #entry{ref = Its, attempts = Count} <- lookup(key(Ref)), Its =:= Ref],
+    Earlier = [Same || #entry{ref = Its} = Same <- lookup(key(Ref)), Its =:= Ref],
     Entry = #entry{
         key = key(Ref),
         ref = Ref,
         scope = {Type, To, holt_entity_sandbox:owner(Id)},
-        attempts = max(Attempts, 1 + lists:sum(Earlier)),
+        attempts = max(Attempts, 1 + lists:sum([Count || #entry{attempts = Count} <- Earlier])),
+        head = head(Ref, map_get(receiver, Failure), Earlier),
         expires_ms = map_get(next_attempt, Failure) + ?KEEP_MS,
         witness = Witness,
         failure = Failure#{why := bounded(Why)}
     },
     true = if_running(fun() -> ets:insert(?MODULE, Entry) end, true),
     ok.
+
+-spec head(ref(), Receiver :: address(), Earlier :: [#entry{}]) -> holt_oldest:head().
+head(_Ref, _Receiver, [#entry{head = {_, _, _} = Head}]) -> Head;
+head({_, {cast, _, _}}, {Type, Id}, []) -> {{cast, Type}, os:system_time(millisecond), Id};
+head({_, {alarm, {Due, _Name}}}, {Type, Id}, []) -> {{alarm, Type}, Due, Id};
+head({_, {alarm, Due}}, {Type, Id}, []) -> {{alarm, Type}, Due, Id}.
 
 %% @doc Records that the handler of an alarm has failed.
 -spec alarm_failed(ref(), Why :: term(), figures()) -> ok.
@@ -203,6 +212,13 @@ count(Type, Kind) ->
     ok = purge(),
     Head = #entry{key = {Kind, '_'}, scope = {Type, '_', '_'}, _ = '_'},
     if_running(fun() -> ets:select_count(?MODULE, [{Head, [], [true]}]) end, 0).
+
+%% @doc Returns since when each entry has waited.  Between two attempts no process may have it.
+-spec heads() -> [holt_oldest:head()].
+heads() ->
+    IsCurrent = {'>=', '$3', os:system_time(millisecond)},
+    Heads = [{#entry{head = '$1', expires_ms = '$3', _ = '_'}, [IsCurrent], ['$1']}],
+    if_running(fun() -> ets:select(?MODULE, Heads) end, []).
 
 %% @private
 -spec local(module(), Owner :: pid() | none, Limit :: pos_integer()) -> [holt_entity:stuck()].

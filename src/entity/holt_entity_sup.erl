@@ -38,7 +38,7 @@ warn_of_forgotten_stores(Starting) ->
     _ = [
         holt_entity_log:store_forgotten(Type, hd(Durable))
      || Durable =/= [],
-        #{name := Type, has_default_store := true} <- All,
+        #{name := Type, warnings := #{has_default_store := true}} <- All,
         holt_node_facts:put_new({?MODULE, warned, Type}, true)
     ],
     ok.

@@ -91,8 +91,19 @@ call_here(Pid, Entity, Call, Ms) ->
             {ok, Reply};
         Outcome ->
             Request = #request{operation = Call, ticket = none},
-            holt_call:resume(Outcome, Pid, {?MODULE, Entity}, Request, Deadline)
+            Result = holt_call:resume(Outcome, Pid, {?MODULE, Entity}, Request, Deadline),
+            count_failure(Result, Entity)
     end.
+
+-spec count_failure(holt_target:result(), address()) -> holt_target:result().
+count_failure({exit, Why} = Failure, {Type, _Id}) ->
+    case holt_entity_config:find(Type) of
+        #{store := Store} -> ok = holt_store_outage:count_call(Store, Why);
+        {invalid, _} -> ok
+    end,
+    Failure;
+count_failure(Result, _Entity) ->
+    Result.
 
 %% @doc Delivers a request on behalf of another process.
 -spec request(module(), term(), holt_entity_protocol:operation(), options(), Sender :: pid()) ->
@@ -109,9 +120,10 @@ request(Type, Id, Operation, Options, Sender) ->
                 metadata = maps:get(metadata, Options, []),
                 proxy = proxy(Sender)
             },
-            holt_entity_hurry:during(Entity, Caller, Sender, fun() ->
+            Run = fun() ->
                 holt_call:run({?MODULE, Entity}, Request, after_casts(Caller, Entity, Ms), Sender)
-            end);
+            end,
+            count_failure(holt_entity_hurry:during(Entity, Caller, Sender, Run), Entity);
         {cycle, [Entity, Entity]} ->
             {exit, calling_self};
         {cycle, Path} ->

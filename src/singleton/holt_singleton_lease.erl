@@ -53,7 +53,6 @@
     is_ending = false :: boolean(),
     %% A release was announced while a request was under way.
     is_woken = false :: boolean(),
-    is_failing = false :: boolean(),
     timers = #{} :: #{tick | start | stop | kill | quiet | shutdown => reference()}
 }).
 
@@ -214,6 +213,7 @@ handle({'EXIT', Pid, Reason}, #data{task = {Pid, Request, StartedMs}} = Data) ->
     answered(Request, {error, Reason}, StartedMs, Data#data{task = none});
 handle({started, Guard, Pid}, #data{guard = Guard, backoff = Backoff} = Data) ->
     Now = holt_deadline:now_ms(),
+    ok = note_up(Data),
     Data#data{child = Pid, backoff = holt_singleton_backoff:started(Now, Backoff)};
 handle({'EXIT', Guard, Reason}, #data{guard = Guard, backoff = Backoff} = Data) ->
     Next = holt_singleton_backoff:ended(holt_deadline:now_ms(), Backoff),
@@ -236,11 +236,7 @@ store_checked(passed, #data{token = none} = Data) ->
     wake(Data);
 store_checked({refused, Why}, #data{token = Token} = Data) when Token =/= none ->
     lose(holt_entity_store:explain(Why), Data);
-store_checked({failed, Why}, Data) ->
-    note(Why, Data);
-store_checked({_UnfitOrRefused, Why}, Data) ->
-    note(Why, Data#data{is_failing = false});
-store_checked(_PendingOrHolding, Data) ->
+store_checked(_Other, Data) ->
     Data.
 
 %% If the child is not to be restarted, this node keeps the lease, so that no other one starts it.
@@ -252,6 +248,7 @@ ended(_Reason, #data{has_hung = true, config = #{lease_ms := Ms, poll_ms := Poll
 ended(_Reason, #data{is_ending = true} = Data) ->
     stand_by(Data);
 ended(finished, Data) ->
+    ok = note_up(Data),
     %% A restart that has come since the parent's check was ignored, as the guard was still there.
     release_if_restarted(Data);
 ended(ignore, #data{tries = 1} = Data) ->
@@ -280,7 +277,9 @@ release_if_restarted(#data{config = Config} = Data) ->
     end.
 
 -spec failed(Reason :: term(), #data{}) -> #data{}.
-failed(Reason, #data{config = #{poll_ms := PollMs}, backoff = Backoff} = Data) ->
+failed(Reason, #data{config = Config, backoff = Backoff} = Data) ->
+    #{name := Name, id := Id, poll_ms := PollMs} = Config,
+    ok = holt_crashes:down(Name, Id, Reason),
     Now = holt_deadline:now_ms(),
     {DelayMs, Report, Next} = holt_singleton_backoff:failed(Now, PollMs, Backoff),
     case Report of
@@ -289,6 +288,10 @@ failed(Reason, #data{config = #{poll_ms := PollMs}, backoff = Backoff} = Data) -
         none -> ok
     end,
     stand_by([released], DelayMs, Data#data{backoff = Next}).
+
+-spec note_up(#data{}) -> ok.
+note_up(#data{config = #{name := Name, id := Id}}) ->
+    holt_crashes:up(Name, Id).
 
 -spec expired(tick | start | stop | kill | quiet | shutdown, #data{}) -> #data{}.
 expired(tick, Data) -> tick(Data);
@@ -300,8 +303,11 @@ expired(_KillOrShutdown, Data) -> kill_child(Data).
 -spec tick(#data{}) -> #data{}.
 tick(#data{task = none, token = none, config = #{name := Registry}} = Data) ->
     case holt_read:lookup(Registry, holder) of
-        [_ | _] -> compete(Data#data{tries = ?TAKEOVER_TRIES});
-        _ -> compete(Data)
+        [_ | _] ->
+            ok = note_up(Data),
+            compete(Data#data{tries = ?TAKEOVER_TRIES});
+        _ ->
+            compete(Data)
     end;
 tick(#data{task = none, token = Token, config = #{key := Key, lease_ms := Ms}} = Data) ->
     request(renew, [Key, Token, Ms], Data);
@@ -383,7 +389,7 @@ extend(SentMs, #data{config = #{lease := Table, lease_ms := Ms}, token = Token} 
     At = fun(Percent) -> SentMs + Ms * Percent div 100 end,
     true = ets:insert(Table, {token, Token, At(90)}),
     Timed = start_timer(kill, At(90), start_timer(stop, At(70), start_timer(tick, At(20), Data))),
-    Timed#data{is_failing = false}.
+    note(ok, Timed).
 
 -spec lose(Why :: unicode:chardata(), #data{}) -> #data{}.
 lose(_Why, #data{is_ending = true} = Data) ->
@@ -468,19 +474,13 @@ start_timer(Kind, At, #data{timers = Timers} = Data) ->
     _ = [erlang:cancel_timer(Timer) || #{Kind := Timer} <- [Timers]],
     Data#data{timers = Timers#{Kind => erlang:start_timer(holt_deadline:left(At), self(), Kind)}}.
 
-%% Logs the first error of an outage.
--spec note(Why :: term(), #data{}) -> #data{}.
-note(held, Data) ->
-    Data#data{is_failing = false};
-note(_Why, #data{is_failing = true} = Data) ->
+-spec note(Result :: term(), #data{}) -> #data{}.
+note(Result, #data{config = #{store := Store}} = Data) when Result =:= ok; Result =:= held ->
+    ok = holt_store_outage:succeeded(Store, lease),
     Data;
-note(Why, #data{config = #{id := Id}} = Data) ->
-    ?LOG_WARNING(
-        "holt: singleton ~ts cannot use its store, and keeps trying: ~ts",
-        [holt_error:show(Id, 10), holt_entity_store:explain(Why)],
-        holt_log:meta()
-    ),
-    Data#data{is_failing = true}.
+note(Why, #data{config = #{store := Store}} = Data) ->
+    ok = holt_store_outage:failed(Store, lease, Why),
+    Data.
 
 -spec log_exit(Reason :: term(), #data{}) -> ok.
 log_exit(Reason, #data{config = #{id := Id}}) ->

@@ -456,6 +456,12 @@ explain(locked) ->
     "another transaction has kept the row locked";
 explain(timeout) ->
     "it did not answer in time";
+explain(#{'__struct__' := 'Elixir.Postgrex.Error', postgres := #{message := Text} = Fields}) ->
+    [Text | [[" (SQLSTATE ", Code, ")"] || #{pg_code := Code} <- [Fields]]];
+explain(#{'__struct__' := 'Elixir.DBConnection.ConnectionError', reason := queue_timeout}) ->
+    "the pool had no connection; the database is down or slow, or the pool is too small";
+explain(#{'__exception__' := true, '__struct__' := Error, message := Text}) when is_binary(Text) ->
+    [Text, " (", holt_error:name(Error), ")"];
 explain(Reason) ->
     holt_error:show(Reason, 20).
 

@@ -284,6 +284,7 @@ handle_info({Change, Node}, Data) when Change =:= nodeup; Change =:= nodedown ->
 handle_info({'DOWN', _Monitor, process, Pid, _Reason}, #data{subscribers = Subscribers} = Data) ->
     Forget = fun(Key) -> holt_node_facts:forget(Key, holt_node_facts:get(Key)) end,
     lists:foreach(Forget, [{?MODULE, Pid}, {?MODULE, store, Pid}]),
+    _ = [report(passed, Pid, Subscriber) || #{Pid := Subscriber} <- [Subscribers]],
     case maps:remove(Pid, Subscribers) of
         Others when map_size(Others) =:= 0 -> {stop, normal, Data};
         Others -> {noreply, Data#data{subscribers = Others}, 0}
@@ -383,10 +384,26 @@ step(Event, Now, Pid, #subscriber{subject = Subject, state = Before} = Subscribe
     Verdict = holt_store_lineage:verdict(State),
     IsNew = Verdict =/= holt_store_lineage:verdict(Before),
     _ = IsNew andalso keep_refusal(Subject, Subscriber#subscriber.server, Verdict),
+    ok = report(Verdict, Pid, Subscriber),
     ok = holt_node_facts:put({?MODULE, Pid}, Next#subscriber{store = none}),
     ok = holt_wait:wake(?MODULE, Subject),
     _ = IsNew andalso (Pid ! ?MODULE),
     Next.
+
+-spec report(holt_store_lineage:verdict(), pid(), #subscriber{}) -> ok.
+report(Verdict, Pid, #subscriber{store = Store, config = #{name := Instance}}) ->
+    Key = {store_check, holt_store_outage:group(Store), Pid},
+    case Verdict of
+        {failed, Reason} ->
+            ok = holt_conditions:release(Key),
+            holt_store_outage:checked(Store, Pid, {error, Reason});
+        {_UnfitOrRefused, Reason} ->
+            ok = holt_conditions:hold(Key, {Instance, Reason}),
+            holt_store_outage:checked(Store, Pid, ok);
+        _PendingOrPassed ->
+            ok = holt_conditions:release(Key),
+            holt_store_outage:checked(Store, Pid, ok)
+    end.
 
 %% A whole multiple of the interval lets retries share a statement, and other events cannot keep
 %% putting it off.

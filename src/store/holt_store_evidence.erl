@@ -19,6 +19,9 @@
 -spec note(store(), holt_store:operation() | read, [holt_entity_store:result()]) -> ok.
 note(Store, Operation, Results) ->
     _ = Operation =:= acquire andalso report_hidden_rows(Store, Results),
+    _ =
+        Operation =:= save andalso shows(ok, save, Results) andalso
+            holt_store_outage:succeeded(Store, entity),
     case holt_node_facts:get({?MODULE, holt_entity_store:monitor(Store)}) of
         {Monitor, any, _Finding} ->
             ok = send_if(shows(ok, Operation, Results), Monitor, ok),

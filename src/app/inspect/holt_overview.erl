@@ -18,6 +18,7 @@
 -type overview() :: #{
     instances := [instance() | unreadable()],
     answers := answers(),
+    problems := [holt_cluster:problem()],
     readiness := #{node() => holt_remote:answer()}
 }.
 -type answers() :: #{node() => holt_overview_probe:answer() | {error, term()}}.
@@ -69,10 +70,13 @@ collect() ->
     Nodes = lists:usort(Members ++ admitted_nodes()),
     Calls =
         [{Node, holt_overview_probe, answer, [map_get(Node, Questions)]} || Node <- Members] ++
-            [{Node, holt_ready, peek, []} || Node <- Nodes],
-    {Answers, Readiness} = lists:split(length(Members), holt_remote:multicall(Calls, ?ASK_MS)),
+            [{Node, holt_ready, peek, []} || Node <- Nodes] ++
+            [{Node, holt_problems, list, []} || Node <- Nodes],
+    {Answers, OfNodes} = lists:split(length(Members), holt_remote:multicall(Calls, ?ASK_MS)),
+    {Readiness, Problems} = lists:split(length(Nodes), OfNodes),
     #{
         instances => Instances,
+        problems => holt_problems:sort(lists:append([Open || {ok, Open} <- Problems])),
         answers => maps:from_list(lists:zip(Members, lists:map(fun unwrap/1, Answers))),
         readiness => maps:from_list(lists:zip(Nodes, Readiness))
     }.

@@ -13,9 +13,22 @@
 -type answers() :: holt_overview:answers().
 
 -spec new(holt_overview:overview()) -> holt_cluster:status().
-new(#{instances := Read, answers := Answers, readiness := Readiness}) ->
+new(#{instances := Read, answers := Answers, readiness := Readiness, problems := Problems}) ->
     Instances = [instance(Instance, Answers) || Instance <- Read],
-    #{node => node(), nodes => all_nodes(Instances, Readiness), instances => Instances}.
+    Nodes = all_nodes(Instances, Readiness),
+    Unknown = [no_answer(Node) || #{node := Node, state := no_answer} <- Nodes],
+    #{node => node(), problems => Problems ++ Unknown, nodes => Nodes, instances => Instances}.
+
+%% An empty list must not suggest that such a node is well.
+-spec no_answer(node()) -> holt_cluster:problem().
+no_answer(Node) ->
+    #{
+        kind => no_answer,
+        subject => Node,
+        node => Node,
+        since => os:system_time(millisecond),
+        message => <<"this node is connected, but does not answer; it may be frozen or overloaded">>
+    }.
 
 %%--------------------------------------------------------------------
 %% Nodes
@@ -216,10 +229,4 @@ child(#{member := {Name, Node}, id := Id, state := Recorded} = Child, Answers) -
 -spec shown(Reason :: term(), #{has_secrets := boolean(), atom() => term()}) -> term().
 shown({name_taken, {_Registry, _Key, _Holder}} = Reason, _Child) -> Reason;
 shown(Reason, #{has_secrets := false}) -> Reason;
-shown(Reason, #{has_secrets := true}) -> kind_of_error(Reason).
-
--spec kind_of_error(Reason :: term()) -> atom().
-kind_of_error(Reason) when is_atom(Reason) -> Reason;
-kind_of_error(#{'__exception__' := true, '__struct__' := Error}) -> Error;
-kind_of_error(Reason) when tuple_size(Reason) > 0 -> kind_of_error(element(1, Reason));
-kind_of_error(_Other) -> hidden.
+shown(Reason, #{has_secrets := true}) -> holt_exit_reason:kind(Reason).

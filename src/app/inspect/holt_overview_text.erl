@@ -19,12 +19,18 @@
 -spec format(holt_cluster:status()) -> text().
 format(#{instances := [], node := Node}) ->
     ["No holt instance is running on ", atom_to_list(Node), ".\n"];
-format(#{instances := Instances, nodes := Nodes}) ->
+format(#{instances := Instances, nodes := Nodes, problems := Problems}) ->
     NotReady = [
         [atom_to_list(Node), " is not ready: ", holt_ready_text:explain(Reasons), $\n]
      || #{node := Node, readiness := {error, Reasons}} <- Nodes
     ],
-    lists:join($\n, [NotReady || NotReady =/= []] ++ lists:map(fun instance/1, Instances)).
+    Trouble = lists:map(fun problem/1, Problems) ++ [NotReady || NotReady =/= []],
+    lists:join($\n, Trouble ++ lists:map(fun instance/1, Instances)).
+
+-spec problem(holt_cluster:problem()) -> text().
+problem(#{kind := Kind, node := Node, since := Ms, message := Message}) ->
+    Since = calendar:system_time_to_rfc3339(Ms div 1000, [{offset, "Z"}]),
+    io_lib:format("PROBLEM ~s on ~ts since ~s~n  ~ts~n", [Kind, Node, Since, Message]).
 
 -spec instance(instance()) -> text().
 instance(#{state := {unreadable, _}} = Instance) ->

@@ -23,6 +23,9 @@ start_link(Sources) ->
     {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init(Sources) ->
     ok = holt_node_facts:new_table(),
+    ok = holt_conditions:new_table(),
+    ok = holt_oldest:new_table(),
+    ok = holt_entity_running:new_table(),
     ok = holt_child_instances:new_table(),
     ok = holt_singleton_sweeper:new_table(),
     ok = holt_wait:new_table(),
@@ -48,7 +51,7 @@ init(Sources) ->
     Publishers = holt_publisher:child_specs(),
     Upkeep = [
         #{id => M, start => {M, start_link, []}}
-     || M <- [holt_packer, holt_telemetry_timer, holt_singleton_sweeper]
+     || M <- [holt_packer, holt_telemetry_timer, holt_singleton_sweeper, holt_problems]
     ],
     Base = [Janitor, Heartbeat, holt_writer_sup:child_spec() | Upkeep ++ Publishers],
     Children = Base ++ Requests ++ Discovery ++ Default,

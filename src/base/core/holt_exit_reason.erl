@@ -3,7 +3,7 @@
 %% @doc Reads an exit reason as an OTP supervisor does.
 -module(holt_exit_reason).
 
--export([is_orderly/1, is_restarted/2]).
+-export([is_orderly/1, is_restarted/2, kind/1]).
 
 %% @doc Returns whether a process that exits for this reason has finished or was stopped, as opposed
 %% to having crashed.
@@ -18,3 +18,10 @@ is_orderly(_) -> false.
 is_restarted(permanent, _) -> true;
 is_restarted(temporary, _) -> false;
 is_restarted(transient, Reason) -> not is_orderly(Reason).
+
+%% @doc Returns the kind of error, without any data that the reason may quote.
+-spec kind(Reason :: term()) -> atom().
+kind(Reason) when is_atom(Reason) -> Reason;
+kind(#{'__exception__' := true, '__struct__' := Error}) -> Error;
+kind(Reason) when tuple_size(Reason) > 0 -> kind(element(1, Reason));
+kind(_Other) -> hidden.

@@ -9,7 +9,7 @@
 -module(holt_cast_delivery).
 
 -export([new/2, in/2, next/4, ended/3, take_all/1]).
--export([count/1, count_messages/1, is_full/1, is_held/2, refuses/3]).
+-export([count/1, count_messages/1, is_full/1, is_held/2, refuses/3, oldest/1]).
 %% For couriers
 -export([courier_ms/0, is_sign_of_life/2]).
 
@@ -75,6 +75,12 @@ count(#delivery{count = Count}) ->
 -spec count_messages([term()]) -> non_neg_integer().
 count_messages(Messages) ->
     length(Messages) + lists:sum([length(Packed) - 1 || {?REPEAT, _, Packed} <- Messages]).
+
+%% @doc Returns since when the casts of a queue that is not empty have waited.
+-spec oldest(delivery()) -> UnixMs :: integer().
+oldest(#delivery{batch = Batch, casts = Casts}) ->
+    Heads = lists:sublist(Batch, 1) ++ holt_cast_queue:heads(Casts),
+    lists:min([Ms || #cast{queued_unix_ms = Ms} <- Heads]).
 
 -spec is_full(delivery()) -> boolean().
 is_full(#delivery{bytes = Bytes}) ->

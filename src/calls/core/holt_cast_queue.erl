@@ -9,7 +9,7 @@
 -module(holt_cast_queue).
 
 -export([new/0, in/2, take/4, put_back/2, hold/3, passed/2, is_held/2, held_since/1, to_list/1]).
--export([bytes/1]).
+-export([bytes/1, heads/1]).
 
 -export_type([queue/0]).
 
@@ -141,6 +141,12 @@ is_held(Sender, #casts{held = Held}) ->
 -spec held_since(queue()) -> Ms :: integer() | none.
 held_since(#casts{held_since = Ms}) ->
     Ms.
+
+%% @doc Returns the next cast, and that of the held sender whose turn is next.
+-spec heads(queue()) -> [#cast{}].
+heads(#casts{ready = Ready, held = Held, turns = Turns}) ->
+    Aside = [map_get(Sender, Held) || {value, Sender} <- [queue:peek(Turns)]],
+    [Cast || Queue <- [Ready | Aside], {value, Cast} <- [queue:peek(Queue)]].
 
 -spec to_list(queue()) -> [#cast{}].
 to_list(#casts{ready = Ready, held = Held}) ->

@@ -8,6 +8,7 @@
     bytes :: pos_integer(),
     sender :: pid(),
     number :: non_neg_integer(),
+    queued_unix_ms = 0 :: integer(),
     %% It gets this with its first batch, and keeps it, since its request id is made from it.
     position = none :: holt_cast_ticket:position() | none
 }).

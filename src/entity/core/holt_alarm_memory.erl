@@ -13,6 +13,7 @@
 
 -export([new/2, start/0, recheck_ms/0]).
 -export([found/4, skip/3, swept/3, claim/4, answered/4]).
+-export([overdue/2, oldest/1]).
 
 -export_type([memory/0, view/0, range/0, answer/0, result/0, report/0]).
 
@@ -57,7 +58,8 @@
     orphan_at = never :: integer() | never,
     %% The members when it was asked.
     members :: term(),
-    is_overdue = true :: boolean(),
+    %% Since when it may have an alarm that has not run.  A row is also due for its casts.
+    late_since = none :: integer() | none,
     %% The wakes that have failed in a row, and those of them that were no outage.
     failures = 0 :: non_neg_integer(),
     own_failures = 0 :: non_neg_integer()
@@ -68,6 +70,7 @@
     page :: pos_integer(),
     entries = gb_trees:empty() :: gb_trees:tree(row(), #entry{}),
     queued = gb_sets:new() :: gb_sets:set(row()),
+    late = gb_sets:new() :: gb_sets:set({Since :: integer(), row()}),
     %% The members at the last sweep, and since when they are the same.
     members = {none, 0} :: {term(), integer()},
     %% When the last sweep began, and the last one that has read all rows.
@@ -108,7 +111,7 @@ found(Range, Found, #{room := Room} = View, Memory) ->
     Ready = [Row || Row <- Rows, is_ready(Row, entry(Row, Next), View)],
     {ordsets:union(first(Room, gb_sets:iterator(Next#memory.queued)), Ready), Next}.
 
--spec first(Count :: non_neg_integer() | infinity, gb_sets:iter(row())) -> [row()].
+-spec first(Count :: non_neg_integer() | infinity, gb_sets:iter(Element)) -> [Element].
 first(Count, _Iterator) when Count =:= 0; Count =:= infinity ->
     [];
 first(Count, Iterator) ->
@@ -143,18 +146,30 @@ may_skip(#{now := Now, members := Members}, #memory{members = {Members, Since}} 
 may_skip(_OtherMembers, _Memory) ->
     false.
 
-%% @doc Ends a sweep that began at this time, and counts the rows that are late without waiting.
+%% @doc Ends a sweep that began at this time.
 -spec swept(Began :: integer(), view(), memory()) -> {Overdue :: non_neg_integer(), memory()}.
-swept(Began, View, #memory{entries = Entries, poll_ms = PollMs, queued = Queued} = Memory) ->
+swept(Began, View, #memory{entries = Entries, queued = Queued} = Memory) ->
     All = gb_trees:to_list(Entries),
-    Overdue = [Due || {{Due, _}, #entry{is_overdue = true}} <- All, Due + 2 * PollMs < Began],
+    Overdue = overdue(Began, Memory),
     Waiting = gb_sets:size(Queued) + length([Row || {Row, #entry{status = waiting}} <- All]),
     Next = note_members(View, Memory#memory{swept_at = Began, waiting = Waiting}),
     case Memory#memory.has_skipped of
-        true ->
-            {length(Overdue), Next#memory{has_skipped = false}};
-        false ->
-            {length(Overdue), Next#memory{whole_at = Began, whole_ended_at = map_get(now, View)}}
+        true -> {Overdue, Next#memory{has_skipped = false}};
+        false -> {Overdue, Next#memory{whole_at = Began, whole_ended_at = map_get(now, View)}}
+    end.
+
+%% @doc Counts the rows whose alarm has been due for two polls, whatever it waits for.
+-spec overdue(Now :: integer(), memory()) -> non_neg_integer().
+overdue(Now, #memory{late = Late, poll_ms = PollMs}) ->
+    Size = gb_sets:size(Late),
+    Size - length(first(Size, gb_sets:iterator_from({Now - 2 * PollMs, start()}, Late))).
+
+%% @doc Returns the row whose alarm has been due the longest.
+-spec oldest(memory()) -> {Since :: integer(), row()} | none.
+oldest(#memory{late = Late}) ->
+    case gb_sets:is_empty(Late) of
+        true -> none;
+        false -> gb_sets:smallest(Late)
     end.
 
 -spec note_members(view(), memory()) -> memory().
@@ -180,7 +195,8 @@ is_ready(_Row, #entry{status = Status, members = Then}, #{members := Members}) -
 -spec claim(row(), ReadAt :: integer(), view(), memory()) -> {wake | tend | none, memory()}.
 claim(Row, ReadAt, #{members := Members} = View, Memory) ->
     Entry = entry(Row, Memory),
-    Asked = Entry#entry{status = asked, at = never, members = Members},
+    Since = min(Entry#entry.late_since, ReadAt),
+    Asked = Entry#entry{status = asked, at = never, members = Members, late_since = Since},
     case {Entry, is_ready(Row, Entry, View), has_room(Row, View, Memory)} of
         %% Only a later read shows whether the row has another alarm of the same time.
         {#entry{status = done, at = At}, _, _} when ReadAt =< At -> {none, Memory};
@@ -197,7 +213,9 @@ has_room(Row, #{room := Room}, #memory{queued = Queued}) ->
 %% @doc Takes the result of a wake.  After a timeout the handler may still be running.
 -spec answered(row(), result(), Now :: integer(), memory()) -> {report(), memory()}.
 answered({Due, Key} = Row, {ok, Answer}, Now, Memory) ->
-    Entry = (of_answer(Answer, Due, Now))#entry{members = (entry(Row, Memory))#entry.members},
+    #entry{members = Members, late_since = Since} = entry(Row, Memory),
+    Answered = of_answer(Answer, Due, Now),
+    Entry = Answered#entry{members = Members, late_since = late(Answer, Since)},
     case Answer of
         {paused, _, Saved} when is_integer(Saved) ->
             {none, enter({Saved, Key}, Entry, enter(Row, of_answer(done, Due, Now), Memory))};
@@ -207,7 +225,7 @@ answered({Due, Key} = Row, {ok, Answer}, Now, Memory) ->
 answered(Row, timeout, Now, Memory) ->
     {none, enter(Row, (entry(Row, Memory))#entry{status = new, at = Now}, Memory)};
 answered(Row, {failed, Cause}, Now, #memory{poll_ms = PollMs} = Memory) ->
-    #entry{failures = Failures, own_failures = Own} = entry(Row, Memory),
+    #entry{failures = Failures, own_failures = Own, late_since = Since} = entry(Row, Memory),
     %% An outage does not lengthen the pause, which would otherwise outlast it by minutes.
     {Earlier, OwnNow} =
         case Cause of
@@ -216,11 +234,17 @@ answered(Row, {failed, Cause}, Now, #memory{poll_ms = PollMs} = Memory) ->
         end,
     Ms = holt_entity_schedule:pause_ms(Earlier, PollMs, {Row, Now}),
     Entry = #entry{status = failed, at = Now + Ms, failures = Failures + 1, own_failures = OwnNow},
-    {{failed, Failures + 1, Ms}, enter(Row, Entry, Memory)}.
+    {{failed, Failures + 1, Ms}, enter(Row, Entry#entry{late_since = Since}, Memory)}.
+
+-spec late(answer(), Since) -> Since | none when Since :: integer() | none.
+late({parked, _Process}, Since) -> Since;
+late({queued, _NeedsRecheck}, Since) -> Since;
+late({paused, _AlarmMs, _Saved}, Since) -> Since;
+late(_NoAlarmIsDue, _Since) -> none.
 
 -spec of_answer(answer(), Due :: integer(), Now :: integer()) -> #entry{}.
 of_answer({later, AlarmMs}, Due, Now) ->
-    #entry{status = later, at = Now + min(AlarmMs, later_ms(Due, Now)), is_overdue = false};
+    #entry{status = later, at = Now + min(AlarmMs, later_ms(Due, Now))};
 of_answer({parked, Process}, _Due, Now) ->
     waiting(Process, Now + ?RECHECK_MS, Now);
 %% A sender that is evicted, or whose cast stops it, must not be activated at every poll.
@@ -229,15 +253,15 @@ of_answer({waiting, AlarmMs, Process}, Due, Now) ->
 of_answer({paused, AlarmMs, _Saved}, _Due, Now) ->
     #entry{status = paused, at = Now + AlarmMs};
 of_answer({queued, true}, _Due, Now) ->
-    #entry{status = queued, at = Now + ?RECHECK_MS, is_overdue = false};
+    #entry{status = queued, at = Now + ?RECHECK_MS};
 of_answer({queued, false}, _Due, _Now) ->
-    #entry{status = queued, at = never, is_overdue = false};
+    #entry{status = queued, at = never};
 of_answer(_DoneOrExpired, _Due, Now) ->
     #entry{status = done, at = Now}.
 
 -spec waiting(Process :: term(), At :: integer(), OrphanAt :: integer()) -> #entry{}.
 waiting(Process, At, OrphanAt) ->
-    #entry{status = waiting, at = At, process = Process, orphan_at = OrphanAt, is_overdue = false}.
+    #entry{status = waiting, at = At, process = Process, orphan_at = OrphanAt}.
 
 -spec later_ms(Due :: integer(), Now :: integer()) -> non_neg_integer().
 later_ms(Due, Now) ->
@@ -247,26 +271,39 @@ later_ms(Due, Now) ->
 %% Entries
 
 -spec entry(row(), memory()) -> #entry{}.
-entry(Row, #memory{entries = Entries}) ->
+entry({Due, _} = Row, #memory{entries = Entries}) ->
     case gb_trees:lookup(Row, Entries) of
         {value, Entry} -> Entry;
-        none -> #entry{}
+        none -> #entry{late_since = Due}
     end.
 
 -spec enter(row(), #entry{}, memory()) -> memory().
 enter(Row, Entry, #memory{entries = Entries, queued = Queued} = Memory) ->
-    Next = Memory#memory{entries = gb_trees:enter(Row, Entry, Entries)},
+    Next = set_late(Row, Entry#entry.late_since, Memory),
+    Entered = Next#memory{entries = gb_trees:enter(Row, Entry, Entries)},
     case Entry#entry.status of
-        queued -> Next#memory{queued = gb_sets:add(Row, Queued)};
-        _ -> Next#memory{queued = gb_sets:delete_any(Row, Queued)}
+        queued -> Entered#memory{queued = gb_sets:add(Row, Queued)};
+        _ -> Entered#memory{queued = gb_sets:delete_any(Row, Queued)}
+    end.
+
+%% Comes before the change of the row's entry.
+-spec set_late(row(), Since :: integer() | none, memory()) -> memory().
+set_late(Row, Since, #memory{late = Late} = Memory) ->
+    Others = gb_sets:delete_any({(entry(Row, Memory))#entry.late_since, Row}, Late),
+    case Since of
+        none -> Memory#memory{late = Others};
+        _ -> Memory#memory{late = gb_sets:insert({Since, Row}, Others)}
     end.
 
 %% The entity may have changed its row for a wake whose answer is still on its way.
 -spec forget(row(), memory()) -> memory().
 forget(Row, #memory{entries = Entries, queued = Queued} = Memory) ->
     case gb_trees:take(Row, Entries) of
-        {#entry{status = asked}, _} -> Memory;
-        {_, Others} -> Memory#memory{entries = Others, queued = gb_sets:delete_any(Row, Queued)}
+        {#entry{status = asked}, _} ->
+            Memory;
+        {_, Others} ->
+            Next = set_late(Row, none, Memory),
+            Next#memory{entries = Others, queued = gb_sets:delete_any(Row, Queued)}
     end.
 
 -spec within(range(), memory()) -> [{row(), #entry{}}].

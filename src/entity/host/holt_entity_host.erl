@@ -94,12 +94,8 @@ handle_cast(_Message, Data) ->
 
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
-handle_info(members, Data) ->
+handle_info(Change, Data) when Change =:= members; Change =:= holt_store_check ->
     {noreply, look(Data)};
-handle_info(holt_store_check, #data{config = Config} = Data) ->
-    Next = look(Data),
-    ok = holt_entity_log:store_checked(Config),
-    {noreply, Next};
 handle_info({holt_store_check, _Monitor, process, _, _Reason}, #data{config = Config} = Data) ->
     ok = holt_store_check:subscribe(map_get(host, Config), Config),
     {noreply, Data};
@@ -197,7 +193,7 @@ effect({gate, Gate}, #data{config = Config, balancer = Balancer} = Data) ->
     end;
 effect({status, Status}, #data{config = #{supervisor := Sup} = Config} = Data) ->
     _ = holt_attributes:set_status(Sup, Status) =:= ok andalso (self() ! members),
-    ok = holt_entity_log:status(Config, Status),
+    ok = report(Status, Config),
     Data;
 effect({weight, withhold}, #data{config = #{supervisor := Sup}} = Data) ->
     _ = holt_nif:children_tune(Sup, weight, 0),
@@ -218,6 +214,15 @@ effect(evict_nameless, #data{eviction = Eviction} = Data) ->
 effect({look, Ms}, #data{timer = Timer} = Data) ->
     _ = Timer =:= none orelse erlang:cancel_timer(Timer),
     Data#data{timer = erlang:start_timer(Ms, self(), look)}.
+
+%% A joiner's lack of the map is part of every deploy, and only that of a database is a problem.
+-spec report(holt_attributes:status(), config()) -> ok.
+report(Status, #{name := Type, store := Store}) ->
+    Key = {withheld, holt_store_outage:group(Store), Type},
+    case {Status, holt_store_evidence:last(Store)} of
+        {withheld, {error, Reason}} -> holt_conditions:hold(Key, Reason);
+        _ -> holt_conditions:release(Key)
+    end.
 
 %% A job that fails is repeated, so it pauses first.
 -spec start_job(holt_entity_hosting:job(), fun(() -> ok)) -> ok.

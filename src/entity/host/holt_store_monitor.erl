@@ -100,7 +100,7 @@ handle_info(_Message, Data) ->
 terminate(_Reason, #data{name = Name}) ->
     holt_store_evidence:withdraw(Name).
 
-%% The finding is published first, since a host that gives up logs it.
+%% The finding is published first, since a host that gives up reports it.
 -spec step(holt_store_health:event(), #data{}) -> #data{}.
 step(Event, #data{health = Before, hosts = Hosts} = Data) ->
     Now = holt_deadline:new(0),
@@ -110,6 +110,8 @@ step(Event, #data{health = Before, hosts = Hosts} = Data) ->
     Awaited = holt_store_health:awaits(Health),
     Finding = finding(Health, Data#data.finding),
     ok = holt_store_evidence:publish(Data#data.name, Awaited, Finding),
+    [#{store := Store} | _] = maps:values(Hosts),
+    ok = holt_store_outage:checked(Store, Data#data.name, Finding),
     _ = Verdict =:= holt_store_health:verdict(Before) orelse
         maps:foreach(fun(Host, _Config) -> notify(Host, Verdict) end, Hosts),
     lists:foreach(fun(Effect) -> perform(Effect, Question, maps:values(Hosts)) end, Effects),

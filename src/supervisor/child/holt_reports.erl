@@ -170,8 +170,12 @@ failover(Name, Id, Former) ->
     emit(Name, [holt, child, failover], #{count => 1}, #{id => Id, from => node(Former)}).
 
 -spec quorum(Name :: atom(), HasQuorum :: boolean()) -> ok.
-quorum(Name, true) -> emit(Name, [holt, quorum, regained], #{count => 1}, #{});
-quorum(Name, false) -> emit(Name, [holt, quorum, lost], #{count => 1}, #{}).
+quorum(Name, true) ->
+    ok = holt_conditions:release({no_quorum, Name}),
+    emit(Name, [holt, quorum, regained], #{count => 1}, #{});
+quorum(Name, false) ->
+    ok = holt_conditions:hold({no_quorum, Name}, none),
+    emit(Name, [holt, quorum, lost], #{count => 1}, #{}).
 
 %% @doc Publishes the lengths of the scheduler's queues.
 -spec queue(Name :: atom(), #{atom() => non_neg_integer()}) -> ok.

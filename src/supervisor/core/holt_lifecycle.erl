@@ -24,7 +24,7 @@
 
 -include("holt_life.hrl").
 
--export([new/4, step/3, phase/1, pid/1, takes_state/1, info/1, unaware/0, is_forced/1]).
+-export([new/4, step/3, phase/1, pid/1, takes_state/1, info/1, crash/1, unaware/0, is_forced/1]).
 
 -export_type([life/0, step/0, phase/0, why/0, event/0, action/0, failure/0, answer/0, exit/0]).
 -export_type([request/0]).
@@ -205,6 +205,17 @@ takes_state(#life{pid = Pid}) -> is_pid(Pid).
 -spec info(life()) -> holt_keeper:info().
 info(#life{restarts = Restarts, reason = Reason} = Life) ->
     #{state => state(Life), restarts => holt_restarts:count(Restarts), reason => Reason}.
+
+%% @doc Returns the reason while the child is in backoff or quarantine.
+-spec crash(life()) -> {down, Reason :: term()} | none.
+crash(#life{pid = none, status = Status, restarts = Restarts, reason = Reason}) ->
+    case {Status, holt_restarts:count(Restarts)} of
+        {quarantined, _} -> {down, Reason};
+        {restarting, Count} when Count > 0 -> {down, Reason};
+        _Waiting -> none
+    end;
+crash(_Running) ->
+    none.
 
 -spec state(life()) -> running | restarting | waiting | quarantined.
 state(#life{pid = Pid}) when is_pid(Pid) -> running;

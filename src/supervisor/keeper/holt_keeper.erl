@@ -63,6 +63,8 @@
     doubts_ignore => true,
     %% The process is a duplicate, and stops even if the winner is lost in the meantime.
     dismissed => true,
+    %% holt_crashes lists the child as down.
+    is_down => true,
     history => holt_custody:history(),
     lost => holt_lineage:refusal(),
     dispute => holt_dispute:dispute(),
@@ -141,7 +143,7 @@ init(Name, Id, {appointed_by, _Scheduler}) ->
         {appointed, true} -> process_flag(trap_exit, true);
         {appointed, false} -> exit(shutdown)
     end,
-    loop(holt_keeper_record:adopt(Name, Id));
+    loop(note_crash(holt_keeper_record:adopt(Name, Id)));
 init(Name, Id, {From, Child}) ->
     _ = process_flag(trap_exit, true),
     Began = holt_deadline:now_ms(),
@@ -150,9 +152,25 @@ init(Name, Id, {From, Child}) ->
 
 %% There may be a million keepers, which nearly always wait.
 -spec rest(#data{}) -> no_return().
-rest(#data{notes = #{task := _}} = Data) -> loop(Data);
-rest(#data{notes = #{timer := _}} = Data) -> loop(Data);
-rest(Data) -> erlang:hibernate(?MODULE, loop, [Data]).
+rest(Before) ->
+    case note_crash(Before) of
+        #data{notes = #{task := _}} = Data -> loop(Data);
+        #data{notes = #{timer := _}} = Data -> loop(Data);
+        Data -> erlang:hibernate(?MODULE, loop, [Data])
+    end.
+
+-spec note_crash(#data{}) -> #data{}.
+note_crash(#data{name = Name, id = Id, life = Life, notes = Notes} = Data) ->
+    case {holt_lifecycle:crash(Life), is_map_key(is_down, Notes)} of
+        {{down, Reason}, false} ->
+            ok = holt_crashes:down(Name, Id, Reason),
+            note(is_down, true, Data);
+        {none, true} ->
+            ok = holt_crashes:up(Name, Id),
+            Data#data{notes = maps:remove(is_down, Notes)};
+        _Unchanged ->
+            Data
+    end.
 
 %% @private
 -spec loop(#data{}) -> no_return().

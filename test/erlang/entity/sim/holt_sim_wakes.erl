@@ -61,9 +61,13 @@ skipped({_, {UntilMs, _}} = Range, Node, #{now := Now, members := Members} = Vie
 
 swept(Overdue, Node, #{now := Now, members := Members}) ->
     erase({has_skipped, Node}) =:= true orelse put({whole_sweep, Node}, {Now, Members}),
-    {Waiting, Others} = lists:partition(fun is_waiting/1, maps:values(rows(Node))),
-    put({last_sweep, Node}, {Now, Waiting =/= []}),
-    ?ENSURE(Overdue =< length(Others), {overdue_miscounted, Node}).
+    All = maps:values(rows(Node)),
+    put({last_sweep, Node}, {Now, lists:any(fun is_waiting/1, All)}),
+    LongAgo = Now - 2 * map_get(poll_ms, holt_sim:setting(config)),
+    Late = [x || #heard{what = {How, _}, ms = Ms} <- All, How =/= later, Ms < LongAgo],
+    OnlyCasts = [x || #heard{what = {waiting, _, _}} <- All],
+    ?ENSURE(Overdue >= length(Late), {overdue_miscounted, Node}),
+    ?ENSURE(Overdue =< length(All) - length(OnlyCasts), {overdue_miscounted, Node}).
 
 is_waiting(#heard{what = What}) ->
     is_tuple(What) andalso lists:member(element(1, What), [parked, waiting, queued]).

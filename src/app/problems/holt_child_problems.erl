@@ -1,0 +1,81 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Describes the problems of this node's supervisors and singletons.
+-module(holt_child_problems).
+
+-export([find/1]).
+
+%% One restart is over by then, and so is a new node's wait for its peers.
+-define(DOWN_MS, 2000).
+-define(QUORUM_MS, 10000).
+
+-spec find([holt_conditions:condition()]) -> [holt_problems:finding()].
+find([]) ->
+    [];
+find(Conditions) ->
+    Failing = [
+        {Name, {Crashes, Id}}
+     || {{child, Name, Id}, Crashes} <- Conditions, holt_crashes:is_failing(Crashes)
+    ],
+    Groups = maps:groups_from_list(fun({Name, _}) -> Name end, fun({_, One}) -> One end, Failing),
+    Running = maps:filter(fun(Name, _) -> is_list(holt_nif:members(Name)) end, Groups),
+    maps:values(maps:map(fun down/2, Running)) ++
+        no_quorum([Name || {{no_quorum, Name}, _} <- Conditions]).
+
+-spec down(Instance :: atom(), [{holt_crashes:crashes(), term()}, ...]) -> holt_problems:finding().
+down(Name, Children) ->
+    {{_, _, Error}, Id} = lists:min(Children),
+    {Kind, Owner} = holt_problem_text:owner(Name),
+    Title = holt_error:show(Owner, 10),
+    Reason = [[" (", holt_error:name(Error), ")"] || Error =/= none, Error =/= hidden],
+    Finding = #{
+        key => {children_down, Name},
+        kind => children_down,
+        subject => Owner,
+        instance => Name,
+        after_ms => ?DOWN_MS
+    },
+    case Kind of
+        singleton ->
+            Finding#{
+                message => ["singleton ", Title, " keeps crashing or cannot start", Reason],
+                ending => ["singleton ", Title, " no longer crashes on this node"]
+            };
+        instance ->
+            Count = integer_to_list(length(Children)),
+            Finding#{
+                message => [
+                    ["supervisor ", Title, ": its child ", label(Name, Id)],
+                    [" keeps crashing or cannot start", Reason],
+                    [["; ", Count, " children do so on this node"] || length(Children) > 1]
+                ],
+                ending => ["supervisor ", Title, ": its children no longer crash on this node"]
+            }
+    end.
+
+%% A generated id means nothing to the reader, and the arguments of a start may be secret.
+-spec label(Supervisor :: atom(), Id :: term()) -> unicode:chardata().
+label(Name, Id) ->
+    case {holt_children:find_config(Name), holt_child:read(Name, Id)} of
+        {{ok, #{ids := generated}}, {_, _, #{start := {Module, _, _}}}} -> holt_error:name(Module);
+        _ -> holt_error:show(Id, 10)
+    end.
+
+-spec no_quorum(Supervisors :: [atom()]) -> [holt_problems:finding()].
+no_quorum([]) ->
+    [];
+no_quorum(Names) ->
+    [
+        #{
+            key => {no_quorum},
+            kind => no_quorum,
+            subject => node(),
+            instance => holt,
+            after_ms => ?QUORUM_MS,
+            message => [
+                "this node reaches too few members for a quorum, and runs nothing of ",
+                holt_problem_text:instances(Names)
+            ],
+            ending => "this node no longer lacks a quorum"
+        }
+    ].

@@ -1,0 +1,135 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Describes the problems of this node's entity types: hung handlers, late work and overload.
+-module(holt_entity_problems).
+
+-export([find/2, ages/1]).
+
+%% So many hung handlers of a type are listed, the oldest first.
+-define(HUNG_MAX, 10).
+%% An alarm that is set to a past time, or that a node has just taken over, is late for a moment.
+-define(LATE_MS, 2000).
+
+-type config() :: holt_entity_config:config().
+-type handler() :: {Since :: integer(), holt_entity_outbox:address(), pid()}.
+
+%% @doc Returns the age of the oldest handler, alarm and cast of each type that has any.
+-spec ages(UnixMs :: integer()) -> #{{handler | alarm | cast, module()} => non_neg_integer()}.
+ages(Now) ->
+    Handlers = [{{handler, Type}, Ms, Id} || {Ms, {Type, Id}, _} <- holt_entity_running:all()],
+    Oldest = oldest(Handlers ++ holt_oldest:all() ++ holt_entity_stuck:heads()),
+    maps:map(fun(_Group, {Since, _Id}) -> max(0, Now - Since) end, Oldest).
+
+-spec oldest([{Group, Since :: integer(), Id :: term()}]) -> #{Group => {integer(), term()}}.
+oldest(Heads) ->
+    Add = fun({Group, Since, Id}, Oldest) ->
+        Oldest#{Group => min({Since, Id}, maps:get(Group, Oldest, {Since, Id}))}
+    end,
+    maps:filter(fun(Group, _) -> is_measured(Group) end, lists:foldl(Add, #{}, Heads)).
+
+%% The rows of a type without alarms are due only for their casts.  A test has a clock of its own.
+-spec is_measured({handler | alarm | cast, module()}) -> boolean().
+is_measured({Work, Type}) ->
+    case holt_entity_config:find(Type) of
+        #{sandbox := true} -> false;
+        #{} = Config when Work =:= alarm -> holt_entity_config:has_deadlines(Config);
+        _HereOrElsewhere -> true
+    end.
+
+-spec find([holt_conditions:condition()], UnixMs :: integer()) -> [holt_problems:finding()].
+find(Conditions, Now) ->
+    Hung = [
+        Handler
+     || {Since, {Type, _}, _} = Handler <- holt_entity_running:all(), is_late(Type, Now - Since)
+    ],
+    Failing = holt_entity_stuck:heads(),
+    Heads = maps:to_list(oldest(holt_oldest:all() ++ Failing)),
+    Late = [
+        late(Group, Oldest, Now, length([Its || {Its, _, _} <- Failing, Its =:= Group]))
+     || {{_, Type} = Group, {Since, _} = Oldest} <- Heads, is_late(Type, Now - Since)
+    ],
+    all_hung(Hung, Now) ++ Late ++ [overloaded(Type, Id) || {{overloaded, Type}, Id} <- Conditions].
+
+%% A node may cast to a type that it does not run.
+-spec is_late(module(), Ms :: integer()) -> boolean().
+is_late(Type, Ms) ->
+    case holt_entity_config:find(Type) of
+        #{warnings := #{after_ms := Limit}} -> Ms >= Limit;
+        {invalid, _} -> Ms >= holt_entity_config:default(warn_after_ms)
+    end.
+
+-spec all_hung([handler()], UnixMs :: integer()) -> [holt_problems:finding()].
+all_hung(Handlers, Now) ->
+    Groups = maps:groups_from_list(fun({_, {Type, _}, _}) -> Type end, lists:sort(Handlers)),
+    [
+        hung(Handler, Now, length(All), maps:from_list(Info))
+     || All <- maps:values(Groups),
+        {_, _, Pid} = Handler <- lists:sublist(All, ?HUNG_MAX),
+        [_ | _] = Info <- [process_info(Pid, [message_queue_len, current_stacktrace])]
+    ].
+
+-spec hung(handler(), UnixMs :: integer(), OfType :: pos_integer(), Info :: map()) ->
+    holt_problems:finding().
+hung({Since, {Type, Id}, Pid}, Now, Count, #{message_queue_len := Messages} = Info) ->
+    Entity = holt_problem_text:entity(Type, Id),
+    Shown = holt_entity_sandbox:id(Id),
+    (finding(handler_hung, Type))#{
+        key := {handler_hung, Pid},
+        subject := {Type, Shown},
+        since => Since,
+        crowd => Type,
+        message => [
+            ["entity ", Entity, " has been in one callback for "],
+            holt_problem_text:duration(Now - Since),
+            ["; messages waiting for it: ", integer_to_list(Messages)],
+            [["; hung entities of its type: ", integer_to_list(Count)] || Count > 1],
+            turns(holt_entity_config:find(Type)),
+            ["; it is at", holt_problem_text:stack(map_get(current_stacktrace, Info))]
+        ],
+        ending => ["entity ", Entity, " is no longer in that callback"],
+        metadata => #{id => Shown, entity => Type, entity_id => Shown}
+    }.
+
+-spec late(holt_oldest:group(), {integer(), term()}, UnixMs :: integer(), non_neg_integer()) ->
+    holt_problems:finding().
+late({Work, Type}, {Since, Id}, Now, Failing) ->
+    {Kind, What} =
+        case Work of
+            alarm -> {alarms_late, ["the alarms of ", holt_error:name(Type)]};
+            cast -> {casts_late, ["the casts to ", holt_error:name(Type)]}
+        end,
+    (finding(Kind, Type))#{
+        since => Since,
+        after_ms := ?LATE_MS,
+        message => [
+            [What, " are late: the oldest, for ", holt_problem_text:entity(Type, Id)],
+            [", has waited ", holt_problem_text:duration(Now - Since)],
+            [["; failing, and listed as stuck: ", integer_to_list(Failing)] || Failing > 0],
+            turns(holt_entity_config:find(Type))
+        ],
+        ending => [What, " are no longer late"]
+    }.
+
+-spec turns(config() | holt_nif:invalid()) -> unicode:chardata().
+turns(#{concurrency := Places} = Config) when is_integer(Places) ->
+    Waiting = holt_entity_metrics:get(Config, entity_handler_queue),
+    io_lib:format("; entities waiting for a turn on this node: ~b (concurrency: ~b)", [
+        Waiting, Places
+    ]);
+turns(_Unlimited) ->
+    "".
+
+-spec overloaded(module(), Id :: term()) -> holt_problems:finding().
+overloaded(Type, Id) ->
+    (finding(overloaded, Type))#{
+        message => [
+            ["entity ", holt_problem_text:entity(Type, Id), " refuses calls or puts off casts, "],
+            "because too many are waiting for it or its store, or too many of its casts are "
+            "unsent; others of its type may do so too"
+        ],
+        ending => ["entity type ", holt_error:name(Type), " is no longer overloaded"]
+    }.
+
+-spec finding(Kind :: atom(), module()) -> map().
+finding(Kind, Type) ->
+    #{key => {Kind, Type}, kind => Kind, subject => Type, instance => Type, after_ms => 0}.
