@@ -205,6 +205,16 @@ deliver(struct client *client, bool is_cast)
   uint64_t now_ms = until_ms - client->timeout_ms;
   struct holt_etf_reader answer;
   const char *why = "";
+  /* A daemon that is starting could learn of an entity type between the check
+   * and an attempt. */
+  while (!spelling_check_id(client)) {
+    (void)poll(NULL, 0, RETRY_MS);
+    now_ms = ask_now_ms();
+    if (now_ms + RETRY_MS >= until_ms) {
+      return fail(client, EXIT_REFUSED, "not_ready",
+                  "no node has announced that instance yet; see holt health");
+    }
+  }
   do {
     if (!attempt(client, is_cast, (unsigned)(until_ms - now_ms), &answer,
                  &why)) {

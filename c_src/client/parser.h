@@ -14,13 +14,18 @@ struct parser {
   ei_x_buff *out;
   unsigned depth;
   bool elixir;
-  bool only_elixir; /* The text has a form that Erlang lacks. */
+  bool only_elixir;              /* The text has a form that Erlang lacks. */
+  struct respelling *respelling; /* Or NULL. */
+  const char *respelled;         /* It has the text before this position. */
 };
 
 /* Each reads one item, or returns false if none starts here. */
 bool parser_literal(struct parser *parser);
 bool parser_alias(struct parser *parser);
 bool parser_keyword(struct parser *parser); /* `key:`, as an atom. */
+
+/* Notes the unquoted atom that has just been read. */
+void parser_note_word(struct parser *parser, const char *word);
 
 static inline void
 fail(struct parser *parser, const char *wrong)

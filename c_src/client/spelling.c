@@ -65,6 +65,40 @@ spelling_is_ambiguous(const struct client *client, const char *text)
          is_ambiguous(text);
 }
 
+/* After an error, the request itself will report it. */
+static bool
+ask_kind(struct client *client, struct holt_etf_reader *kind)
+{
+  client_begin(client, "placement", 2);
+  const struct holt_etf_reader answer = client_try(client);
+  return answer_find(&answer, "kind", kind);
+}
+
+bool
+spelling_check_id(struct client *client)
+{
+  if (client->syntax != SYNTAX_ELIXIR || client->arguments_count < 3) {
+    return true;
+  }
+  const char *const id = client->arguments[1];
+  struct respelling as = { .strings = { .bytes = NULL } };
+  struct holt_etf_reader kind;
+  ei_x_buff scratch;
+  client_must(ei_x_new(&scratch) == 0);
+  const bool is_bare = syntax_respell(id, &scratch, &as);
+  (void)ei_x_free(&scratch);
+  const bool has_kind = is_bare && ask_kind(client, &kind);
+  if (has_kind && answer_is_atom(&kind, "entity_type")) {
+    client_fail(EXIT_USAGE,
+                "invalid id %s: a bare word is not an Elixir term; write '%s' "
+                "for a string or '%s' for an atom",
+                id, as.strings.bytes, as.atoms.bytes);
+  }
+  text_deinit(&as.strings);
+  text_deinit(&as.atoms);
+  return !has_kind || !answer_is_atom(&kind, "unknown");
+}
+
 /* Repeats the request with a key in Elixir syntax. */
 static bool
 exists(struct client *client, const char *request, const char *key)

@@ -13,6 +13,11 @@ void spelling_resolve_instance(struct client *client);
  * Erlang and would be another one in Elixir. */
 bool spelling_is_ambiguous(const struct client *client, const char *text);
 
+/* Exits if the second argument is an entity's id with a bare word under
+ * --elixir.  Returns false if it has such a word, and the daemon has yet to
+ * learn whether the instance is an entity type. */
+bool spelling_check_id(struct client *client);
+
 /* After a command has not found its key, prints a hint if the key exists with
  * binaries for strings, or with the quotes that a shell has removed. */
 void spelling_hint_key(struct client *client, const char *command);

@@ -14,4 +14,15 @@
 const char *syntax_read(const char *text, enum syntax syntax, ei_x_buff *out,
                         const char **at);
 
+/* A text with its bare words, such as anna, written as Elixir terms. */
+struct respelling {
+  struct text strings; /* "anna" */
+  struct text atoms;   /* :anna */
+};
+
+/* Returns whether a term in Elixir syntax has bare words, which syntax_read()
+ * takes for atoms.  Only then does it append to the two texts. */
+bool syntax_respell(const char *text, ei_x_buff *scratch,
+                    struct respelling *respelling);
+
 #endif /* HOLT_CLIENT_SYNTAX_H */

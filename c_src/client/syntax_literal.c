@@ -539,7 +539,9 @@ parser_literal(struct parser *parser)
   } else if (c == '-' || c == '+' || c == '$' || digit_of(c) < 10) {
     read_number(parser);
   } else if ((c >= 'a' && c <= 'z') || (c & 0x80) != 0) {
+    const char *const word = parser->at;
     read_atom(parser);
+    parser_note_word(parser, word);
   } else if ((c >= 'A' && c <= 'Z') || c == '_') {
     fail(parser, "this is a variable; write 'Quoted' for an atom, or add "
                  "--elixir for a module");

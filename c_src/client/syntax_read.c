@@ -150,3 +150,59 @@ syntax_read(const char *text, enum syntax syntax, ei_x_buff *out,
   *at = parser.at;
   return parser.wrong;
 }
+
+/*--------------------------------------------------------------------
+ * Bare words */
+
+static bool
+is_elixir_term(const char *word, size_t size)
+{
+  static const char *const terms[] = { "true", "false", "nil" };
+  for (size_t i = 0; i < sizeof terms / sizeof terms[0]; i++) {
+    if (strlen(terms[i]) == size && memcmp(word, terms[i], size) == 0) {
+      return true;
+    }
+  }
+  return false;
+}
+
+/* Copies the text up to a position, and adds a mark to each spelling. */
+static void
+respell_to(struct parser *parser, const char *end, const char *of_string,
+           const char *of_atom)
+{
+  struct respelling *const respelling = parser->respelling;
+  const size_t size = (size_t)(end - parser->respelled);
+  text_put(&respelling->strings, parser->respelled, size);
+  text_puts(&respelling->strings, of_string);
+  text_put(&respelling->atoms, parser->respelled, size);
+  text_puts(&respelling->atoms, of_atom);
+  parser->respelled = end;
+}
+
+void
+parser_note_word(struct parser *parser, const char *word)
+{
+  if (parser->respelling != NULL &&
+      !is_elixir_term(word, (size_t)(parser->at - word))) {
+    respell_to(parser, word, "\"", ":");
+    respell_to(parser, parser->at, "\"", "");
+  }
+}
+
+bool
+syntax_respell(const char *text, ei_x_buff *scratch,
+               struct respelling *respelling)
+{
+  struct parser parser = { .at = text,
+                           .out = scratch,
+                           .elixir = true,
+                           .respelling = respelling,
+                           .respelled = text };
+  read_term(&parser);
+  if (parser.respelled == text) {
+    return false;
+  }
+  respell_to(&parser, parser.at, "", "");
+  return true;
+}

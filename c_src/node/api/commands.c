@@ -240,6 +240,10 @@ answer_placement(struct call *call)
   if (declared.main != call->instance) {
     declared.supervisor = NULL; /* A part has the plain ring of its members. */
   }
+  if (declared.kind == DECLARED_REGISTRY &&
+      instance_settings(declared.main)->content == SETTINGS_ENTITIES) {
+    declared.kind = DECLARED_UNKNOWN; /* Its supervisor has yet to arrive. */
+  }
   placement_put(call->writer, call->commands, &declared);
 }
 

@@ -124,6 +124,37 @@ mistyped_terms_are_refused_or_survive_translation(void)
   }
 }
 
+/* NULL: the text has no bare word. */
+static void
+check_respelling(const char *text, const char *strings, const char *atoms)
+{
+  struct respelling as = { .strings = { .bytes = NULL } };
+  ei_x_buff scratch;
+  CU_ASSERT_EQUAL_FATAL(ei_x_new(&scratch), 0);
+  const bool is_bare = syntax_respell(text, &scratch, &as);
+  CU_ASSERT_EQUAL(is_bare, strings != NULL);
+  if (is_bare && strings != NULL) {
+    CU_ASSERT_STRING_EQUAL(as.strings.bytes, strings);
+    CU_ASSERT_STRING_EQUAL(as.atoms.bytes, atoms);
+  }
+  text_deinit(&as.strings);
+  text_deinit(&as.atoms);
+  (void)ei_x_free(&scratch);
+}
+
+static void
+bare_words_are_respelled(void)
+{
+  check_respelling("anna", "\"anna\"", ":anna");
+  check_respelling("nils", "\"nils\"", ":nils");
+  check_respelling("{:a, b, [c: d]}", "{:a, \"b\", [c: \"d\"]}",
+                   "{:a, :b, [c: :d]}");
+  check_respelling("%{a => [1 | b?]}", "%{\"a\" => [1 | \"b?\"]}",
+                   "%{:a => [1 | :b?]}");
+  check_respelling("{true, false, nil, :a, \"b c\", 'd', ?e, F, g: 0xa}", NULL,
+                   NULL);
+}
+
 void test_syntax_suite(void);
 
 void
@@ -133,4 +164,5 @@ test_syntax_suite(void)
   CU_ADD_TEST(suite, names_do_not_steer);
   CU_ADD_TEST(suite, mistyped_terms_are_refused_or_survive_translation);
   CU_ADD_TEST(suite, hidden_characters_are_shown);
+  CU_ADD_TEST(suite, bare_words_are_respelled);
 }
