@@ -99,6 +99,18 @@ on_knows_process(void *user, uint32_t id, uint32_t serial)
           instance_by_process(user, id) != NULL);
 }
 
+static bool
+pass_to_instance(struct node *node, struct instance *instance,
+                 const struct dist_message *message)
+{
+  const enum settings_content before = instance_settings(instance)->content;
+  const bool is_taken = instance_message(instance, message);
+  if (node->server != NULL && instance_settings(instance)->content != before) {
+    server_review_names(node->server);
+  }
+  return is_taken;
+}
+
 static void
 on_message(void *user, const struct dist_message *message)
 {
@@ -110,7 +122,7 @@ on_message(void *user, const struct dist_message *message)
   struct instance *const instance = message->name.size > 0
                                       ? instance_by_name(node, message->name)
                                       : instance_by_process(node, message->id);
-  if (instance != NULL && instance_message(instance, message)) {
+  if (instance != NULL && pass_to_instance(node, instance, message)) {
     heartbeat_watch(&node->heartbeat, message->peer);
     return;
   }
@@ -286,6 +298,7 @@ on_typed(void *user, struct instance *instance)
   watches_rebind(&node->commands.watches, instance);
   if (node->server != NULL) {
     server_replica_changed(node->server, instance);
+    server_review_names(node->server);
   }
 }
 
@@ -340,6 +353,7 @@ start_server(struct node *node)
     .dist = node->dist,
     .instances = node->instances,
     .instances_count = node->instances_count,
+    .commands = &node->commands,
     .path = node->options->socket,
     .mode = node->options->socket_mode,
   };

@@ -125,7 +125,8 @@ HOLT_CLIENT_API int holt_fd(const holt_client *client);
 /*--------------------------------------------------------------------
  * Names and groups
  *
- * These wait while the daemon is loading the instance from the cluster. */
+ * These wait while the daemon is loading the instance from the cluster.  A
+ * name in an entity type is refused with HOLT_CLIENT_BADARG. */
 
 /* Registers the program under key.  A NULL value stands for undefined. */
 HOLT_CLIENT_API int holt_register(holt_client *client, const char *registry,

@@ -8,7 +8,8 @@
 
 #include "base/term.h"
 
-/* What a supervisor places.  Release 0.5.0 does not say. */
+/* What a supervisor places.  Release 0.5.0 does not say.  From 0.7.0 on, the
+ * registry of an entity type says so too. */
 enum settings_content {
   SETTINGS_CONTENT_UNKNOWN,
   SETTINGS_CHILDREN,

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "api/declared.h"
 #include "base/log.h"
 #include "instance/singleton.h"
 #include "instance/view.h"
@@ -43,26 +44,70 @@ add_row_bytes(void *user, const struct holt_view *view)
 }
 
 static size_t
+count_bytes_in(const struct program *program, const struct instance *instance)
+{
+  const struct dist *const dist = program->server->config.dist;
+  const char *const node = dist_name(dist);
+  const struct holt_process process = { .node = (const uint8_t *)node,
+                                        .node_size = (uint16_t)strlen(node),
+                                        .creation = dist_creation(dist),
+                                        .id = program->id };
+  struct holt_replica *const replica = instance_replica(instance);
+  struct holt_tour *tour = NULL;
+  size_t bytes = 0;
+  if (instance_kind(instance) == INSTANCE_NAMES &&
+      holt_tour_start_claims(replica, &process, &tour) == 0) {
+    while (holt_tour_next(replica, tour, SIZE_MAX, add_row_bytes, &bytes)) {
+    }
+    holt_tour_stop(replica, tour);
+  }
+  return bytes;
+}
+
+static size_t
 count_name_bytes(const struct program *program)
 {
   const struct server_config *const config = &program->server->config;
-  const char *const node = dist_name(config->dist);
-  const struct holt_process process = { .node = (const uint8_t *)node,
-                                        .node_size = (uint16_t)strlen(node),
-                                        .creation = dist_creation(config->dist),
-                                        .id = program->id };
   size_t bytes = 0;
   for (size_t i = 0; i < config->instances_count; i++) {
-    struct holt_replica *const replica = instance_replica(config->instances[i]);
-    struct holt_tour *tour = NULL;
-    if (instance_kind(config->instances[i]) == INSTANCE_NAMES &&
-        holt_tour_start_claims(replica, &process, &tour) == 0) {
-      while (holt_tour_next(replica, tour, SIZE_MAX, add_row_bytes, &bytes)) {
-      }
-      holt_tour_stop(replica, tour);
-    }
+    bytes += count_bytes_in(program, config->instances[i]);
   }
   return bytes;
+}
+
+/* The keys of an entity type are ids, and their holder gets the entity's
+ * requests.  The instance's own settings arrive before its data.  Nodes up to
+ * release 0.6.0 reveal the kind only through a part, which may come later. */
+static bool
+has_entity_ids(const struct server *server, const struct instance *instance)
+{
+  return instance_is_typed(instance) && instance_is_unique(instance) &&
+         (instance_settings(instance)->content == SETTINGS_ENTITIES ||
+          declared_of(server->config.commands, instance).kind ==
+            DECLARED_ENTITY_TYPE);
+}
+
+static void
+drop_holders(struct server *server, const struct instance *type)
+{
+  list_each(link, &server->programs)
+  {
+    struct program *const program = list_thing(link, struct program, link);
+    if (count_bytes_in(program, type) > 0) {
+      program_drop(program, "it has a name in an entity type; use a registry "
+                            "or a names instance");
+    }
+  }
+}
+
+void
+server_review_names(struct server *server)
+{
+  for (size_t i = 0; i < server->config.instances_count; i++) {
+    if (has_entity_ids(server, server->config.instances[i])) {
+      drop_holders(server, server->config.instances[i]);
+    }
+  }
 }
 
 /* Rows go in many ways, so removals are not tracked.  Instead the rows are
@@ -88,6 +133,9 @@ names_claim(struct program *program, struct instance *instance,
   struct holt_replica *const replica = instance_edit(instance);
   const struct holt_time now = instance_now(instance);
   struct holt_view view;
+  if (has_entity_ids(program->server, instance)) {
+    return HOLT_ERR_POLICY;
+  }
   if (row.value_size > instance_value_bytes_max(instance)) {
     return HOLT_ERR_TOO_LARGE;
   }
@@ -411,6 +459,11 @@ answer_claim(struct program *program, uint32_t id, struct instance *instance,
                    "this key is registered in %s by a process on %.*s",
                    instance_name(instance), (int)holder.node_size,
                    (const char *)holder.node);
+  } else if (error == HOLT_ERR_POLICY) {
+    program_refuse(program, id, SOCKET_BADARG,
+                   "%s is an entity type, whose keys are the ids of its "
+                   "entities; use a registry or a names instance",
+                   instance_name(instance));
   } else if (error == HOLT_ERR_BUSY) {
     program_refuse(program, id, SOCKET_NO_QUORUM,
                    "%s has no quorum; see holt health",

@@ -29,6 +29,7 @@
 #include "dist/dist.h"
 #include "instance/instance.h"
 
+struct commands;
 struct server;
 
 /* Everything is borrowed and outlives the server. */
@@ -38,6 +39,7 @@ struct server_config {
   struct dist *dist;
   struct instance *const *instances;
   size_t instances_count;
+  const struct commands *commands; /* For the kinds of the instances. */
   const char *path;
   unsigned mode;
 };
@@ -45,6 +47,10 @@ struct server_config {
 /* Returns false after logging the cause.  Unless *out is NULL, server_stop()
  * and server_delete() follow in either case. */
 bool server_start(struct server **out, const struct server_config *config);
+
+/* Disconnects the programs that took names in an instance before the daemon
+ * learned that it is an entity type. */
+void server_review_names(struct server *server);
 
 /* Removes the socket, and ends all programs with the reason shutdown. */
 void server_close(struct server *server);

@@ -243,7 +243,8 @@ bool names_resolve(struct program *program, const struct request *request,
                    struct term_writer *pid);
 
 /* Registers a row for the program.  Errors are those of
- * holt_replica_register(), and HOLT_ERR_BUSY without a quorum. */
+ * holt_replica_register(), HOLT_ERR_BUSY without a quorum, and HOLT_ERR_POLICY
+ * for an entity type. */
 int names_claim(struct program *program, struct instance *instance,
                 struct holt_registration row, uint64_t *seq);
 

@@ -19,7 +19,8 @@ all() -> [{group, shared}] ++ holt_ct:extended([without_the_default_instance, lo
 groups() ->
     Extended = holt_ct:extended([mistakes, a_large_reply, calls_are_bounded, c_programs]),
     Cases = [
-        entities, overload, singletons, a_finished_singleton, names_and_children, abandoned_calls
+        entities, overload, singletons, a_finished_singleton, names_and_children, abandoned_calls,
+        bare_words_in_ids, ids_are_no_names, an_early_holder_of_an_id_is_dropped
     ],
     [{shared, [], Cases ++ Extended}].
 
@@ -59,6 +60,61 @@ entities(Config) ->
         expect(Site, [call, ?TYPE, refused, get, "--json"], 4, "^{\"error\":\"failed\",\"detail\""),
         expect(Site, [call, ?TYPE, 7, unknown], 4, "failed with {crashed,.*nothing was stored")
     end).
+
+bare_words_in_ids(Config) ->
+    with_daemon(Config, [?TYPE, reg], fun([A, _], Site) ->
+        [
+            expect(Site, ["--elixir", Command, ?TYPE, Id, "{:add, :c}"], 2, Spellings)
+         || Command <- [call, cast],
+            {Id, Spellings} <- [
+                {anna, "'\"anna\"' for a string or ':anna' for an atom"},
+                {"{:user, anna}", "'{:user, \"anna\"}' .* '{:user, :anna}'"}
+            ]
+        ],
+        [expect(Site, [call, ?TYPE, Id, get], 0, "^#{}") || Id <- [anna, "{:user, anna}"]],
+        [expect(Site, ["--elixir", call, ?TYPE, Id, get], 0, "^%{}") || Id <- [":anna", nil]],
+        await(Site, ["--elixir", whereis, ?TYPE, anna], "^<"),
+        {ok, _} = call(A, holt_ct_declared, counter, [{via, holt_registry, {reg, anna}}]),
+        await(Site, ["--elixir", call, reg, anna, get], "^0\n")
+    end).
+
+ids_are_no_names(Config) ->
+    Path = holt_ct_program:socket_path(),
+    [A, _] = Nodes = holt_ct_cluster:nodes_of(Config),
+    1 = call(A, holt_entity, call, [?TYPE, active, {add, c}]),
+    Daemon = holt_ct_program:start_daemon([{registry, ?TYPE} | Config], Path, Nodes, []),
+    {C, Pid} = holt_ct_program:attach(Path),
+    [
+        holt_ct_program:expect(badarg, "is an entity type", holt_ct_program:run(C, F, ?TYPE, Id))
+     || F <- [register, standby], Id <- [passive, active]
+    ],
+    _ = holt_ct_daemon:members(Nodes, ?TYPE, [Daemon]),
+    ?assertEqual(no, call(A, holt_registry, register_name, [{?TYPE, passive}, Pid])),
+    ?assertMatch({ok, _, _}, holt_ct_program:run(C, join, ?TYPE, group)),
+    ok = call(A, holt_entity, stop, [?TYPE, active]),
+    Add = fun(Id) -> call(A, holt_entity, call, [?TYPE, Id, {add, c}]) end,
+    ?assertEqual([1, 2], lists:map(Add, [passive, active])),
+    holt_ct_program:stop(C),
+    holt_daemon:stop(Daemon).
+
+%% A daemon that has met no node takes the instance for a registry.
+an_early_holder_of_an_id_is_dropped(Config) ->
+    Path = holt_ct_program:socket_path(),
+    [A, _] = Nodes = holt_ct_cluster:nodes_of(Config),
+    Flags = ["--option=keys=unique"],
+    Daemon = holt_ct_program:start_daemon([{registry, ?TYPE} | Config], Path, [], Flags),
+    [Holder, Standby, Other] = Programs = [element(1, holt_ct_program:attach(Path)) || _ <- "123"],
+    {ok, _, _} = holt_ct_program:run(Holder, register, ?TYPE, early),
+    {ok, _, _} = holt_ct_program:run(Standby, standby, ?TYPE, early),
+    true = call(A, net_kernel, connect_node, [holt_test_daemon:node_of(Daemon)]),
+    _ = holt_ct_daemon:members(Nodes, ?TYPE, [Daemon]),
+    [
+        holt_ct_program:expect(disconnected, "an entity type", holt_ct_program:run(C, next))
+     || C <- [Holder, Standby]
+    ],
+    ?assertMatch({ok, 1, _}, holt_ct_program:run(Other, call_entity, ?TYPE, early, {add, c})),
+    lists:foreach(fun holt_ct_program:stop/1, Programs),
+    holt_daemon:stop(Daemon).
 
 %% The calls would take 3 s, so the entity refuses some of them.
 overload(Config) ->
