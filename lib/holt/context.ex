@@ -25,6 +25,12 @@ defmodule Holt.Context do
   @callback capture(options :: term()) :: {:ok, term()} | :none
 
   @doc """
+  Runs in the entity, in place of `c:capture/1`, before the handler of an alarm, which has no
+  sender.
+  """
+  @callback capture_alarm(options :: term()) :: {:ok, term()} | :none
+
+  @doc """
   Runs in the entity before the handler, unless nothing was captured. Returns what `c:reset/2`
   needs.
   """
@@ -39,5 +45,5 @@ defmodule Holt.Context do
   """
   @callback saved(captured :: term(), :holt_context.save()) :: term()
 
-  @optional_callbacks saved: 2
+  @optional_callbacks capture_alarm: 1, saved: 2
 end

@@ -10,6 +10,10 @@ defmodule Holt.Context.OpenTelemetry do
   span causes none. The context travels as the headers of the configured propagator; one of over 512
   bytes, such as a large baggage, is left out.
 
+  An alarm's handler begins a trace. So that a loop does not extend one trace for ever, a cast or
+  continuation that follows a chain of 16 handlers begins a new one, with a link to its sender's
+  span. A call does so after 32.
+
   holt does not depend on OpenTelemetry. Where `opentelemetry_api` is missing, this module does
   nothing.
   """
@@ -22,6 +26,10 @@ defmodule Holt.Context.OpenTelemetry do
   @impl true
   @spec capture(term()) :: {:ok, headers()} | :none
   defdelegate capture(options), to: :holt_context_opentelemetry
+
+  @impl true
+  @spec capture_alarm(term()) :: {:ok, headers()} | :none
+  defdelegate capture_alarm(options), to: :holt_context_opentelemetry
 
   @impl true
   @spec restore(headers(), :holt_context.handler(), term()) :: restored()

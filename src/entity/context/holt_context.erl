@@ -20,6 +20,8 @@
 %% <li>`capture(Options)' runs in the process that calls or casts, and after a handler that has
 %%     returned a continuation. It returns `{ok, Term}' or `none'. The term may take 2,048 bytes
 %%     when encoded, and is stored with a stored cast.</li>
+%% <li>`capture_alarm(Options)' is optional. It runs in the entity, in place of `capture/1', before
+%%     the handler of an alarm, which has no sender.</li>
 %% <li>`restore(Term, Handler, Options)' runs in the entity before the handler, unless nothing was
 %%     captured. It returns what `reset/2' needs.</li>
 %% <li>`reset(Restored, Result)' runs after the handler, and after the log of its failure.</li>
@@ -47,8 +49,9 @@
 %% The write of a change. Its times are monotonic, in native units.
 
 -callback capture(Options :: term()) -> {ok, Term :: term()} | none.
+-callback capture_alarm(Options :: term()) -> {ok, Term :: term()} | none.
 -callback restore(Term :: term(), handler(), Options :: term()) -> Restored :: term().
 -callback reset(Restored :: term(), Result :: ok | {error, Why :: term()}) -> term().
 -callback saved(Term :: term(), save()) -> term().
 
--optional_callbacks([saved/2]).
+-optional_callbacks([capture_alarm/1, saved/2]).

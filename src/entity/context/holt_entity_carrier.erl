@@ -73,29 +73,29 @@ are_keys(_Other) -> false.
 %% @doc Adds the calling process's context to a message for a type.
 -spec wrap(Message :: term(), config() | holt_nif:invalid()) -> term().
 wrap(Message, #{context := [_ | _] = Modules} = Config) ->
-    holt_entity_envelope:wrap(Message, capture(Modules, Config));
+    holt_entity_envelope:wrap(Message, capture(capture, Modules, Config));
 wrap(Message, _Config) ->
     Message.
 
--spec capture(modules(), config()) -> holt_entity_envelope:context().
-capture(Modules, Config) ->
+-spec capture(capture | capture_alarm, modules(), config()) -> holt_entity_envelope:context().
+capture(Function, Modules, Config) ->
     [
         {Module, Term}
      || {Module, Options} <- Modules,
-        {ok, Result} <- [call(Module, capture, [Options], Config)],
-        Term <- checked(Result, Module, Config)
+        {ok, Result} <- [call(Module, Function, [Options], Config)],
+        Term <- checked(Result, Module, Function, Config)
     ].
 
--spec checked(Result :: term(), module(), config()) -> [term()].
-checked(none, _Module, _Config) ->
+-spec checked(Result :: term(), module(), Function :: atom(), config()) -> [term()].
+checked(none, _Module, _Function, _Config) ->
     [];
-checked({ok, Term}, Module, Config) ->
+checked({ok, Term}, Module, Function, Config) ->
     case erlang:external_size(Term) of
         Bytes when Bytes =< ?BYTES_MAX -> [Term];
-        Bytes -> failed(Module, capture, {context_too_large, Bytes, ?BYTES_MAX}, Config)
+        Bytes -> failed(Module, Function, {context_too_large, Bytes, ?BYTES_MAX}, Config)
     end;
-checked(Other, Module, Config) ->
-    failed(Module, capture, {bad_return, capture, Other}, Config).
+checked(Other, Module, Function, Config) ->
+    failed(Module, Function, {bad_return, Function, Other}, Config).
 
 %%--------------------------------------------------------------------
 %% The entity
@@ -107,9 +107,10 @@ new() ->
 %% @doc Begins the context of a callback.  A stored cast may name a module that the type no longer
 %% has.
 -spec restore(#run{}, Id :: term(), config(), carrier()) -> carrier().
-restore(#run{context = Context, callback = Callback}, Id, Config, Carrier) ->
+restore(#run{callback = Callback} = Run, Id, Config, Carrier) ->
     #{name := Type, context := Modules} = Config,
     Handler = #{name => Type, id => holt_entity_sandbox:id(Id), callback => Callback},
+    Context = context(Run, Config),
     Restored = [
         {Module, Options, Result}
      || {Module, Options} <- Modules,
@@ -117,6 +118,13 @@ restore(#run{context = Context, callback = Callback}, Id, Config, Carrier) ->
         {ok, Result} <- [call(Module, restore, [Term, Handler, Options], Config)]
     ],
     Carrier#carrier{restored = lists:reverse(Restored)}.
+
+-spec context(#run{}, config()) -> holt_entity_envelope:context().
+context(#run{callback = handle_alarm}, #{context := Modules} = Config) ->
+    Capturing = [Entry || {M, _} = Entry <- Modules, erlang:function_exported(M, capture_alarm, 1)],
+    capture(capture_alarm, Capturing, Config);
+context(#run{context = Context}, _Config) ->
+    Context.
 
 %% @doc Notes that the handler has failed, or that its result cannot be stored.
 -spec note_result({error, Why :: term()}, carrier()) -> carrier().
@@ -136,7 +144,7 @@ note_save(_Number, _Config, #carrier{restored = []} = Carrier) ->
     Carrier;
 note_save(Number, Config, #carrier{restored = Restored, saves = Saves} = Carrier) ->
     Modules = [{M, Options} || {M, Options, _} <- Restored, erlang:function_exported(M, saved, 2)],
-    New = [{Number, erlang:monotonic_time(), capture(Modules, Config)} || Modules =/= []],
+    New = [{Number, erlang:monotonic_time(), capture(capture, Modules, Config)} || Modules =/= []],
     Carrier#carrier{saves = New ++ Saves}.
 
 %% @doc Takes the writer's acknowledgement, which covers all earlier jobs.

@@ -24,6 +24,8 @@ all() ->
         failing_module_fails_no_request,
         module_learns_of_failures_and_saves,
         span_surrounds_each_handler,
+        module_gives_an_alarm_its_context,
+        lineage_of_spans,
         metadata_stays_with_calls,
         bad_modules_are_refused
     ].
@@ -116,6 +118,31 @@ span_surrounds_each_handler(_Config) ->
     Span(stop, handle_call, {alarm, 0}, #{request_id => first}),
     Span(stop, handle_alarm, alarm, #{}).
 
+module_gives_an_alarm_its_context(_Config) ->
+    start(#{context => [?LOGGER, holt_context_opentelemetry, {?MODULE, self()}]}),
+    ok = call(a, {alarm, 0}),
+    ?assertEqual(alarm, received(restored)),
+    ?assertEqual({alarm, ok}, received(reset)),
+    ?assertMatch({alarm, #{result := ok}}, received(saved)).
+
+%% opentelemetry_test has the spans themselves, and needs the SDK.
+lineage_of_spans(_Config) ->
+    Headers = fun holt_context_lineage:headers/1,
+    Relation = fun holt_context_lineage:relation/3,
+    ?assert(holt_context_lineage:is_local(Headers(0))),
+    ?assertNot(holt_context_lineage:is_local([{<<"holt-node">>, <<"other@host">>}])),
+    ?assertNot(holt_context_lineage:is_local([])),
+    ?assertEqual(none, Relation(handle_cast, false, Headers(0))),
+    ?assertEqual(root, Relation(handle_alarm, false, [])),
+    ?assertEqual({child, 1}, Relation(handle_cast, true, [])),
+    [
+        ?assertEqual(
+            [{child, Max}, linked_root],
+            [Relation(Callback, true, Headers(Depth)) || Depth <- [Max - 1, Max]]
+        )
+     || {Callback, Max} <- [{handle_cast, 16}, {handle_continue, 16}, {handle_call, 32}]
+    ].
+
 metadata_stays_with_calls(_Config) ->
     start(#{metadata => [other], context => [?LOGGER]}),
     logger:set_process_metadata(#{request_id => first, other => x}),
@@ -150,7 +177,12 @@ capture(Test) ->
         Term -> {ok, {Test, Term}}
     end.
 
-restore({Test, Term}, #{name := ?E, id := a, callback := handle_call}, Test) ->
+capture_alarm(Test) ->
+    {ok, {Test, alarm}}.
+
+restore({Test, Term}, #{name := ?E, id := a, callback := Callback}, Test) when
+    Callback =:= handle_call; Term =:= alarm, Callback =:= handle_alarm
+->
     Test ! {restored, Term},
     Term =:= restore andalso throw(restore),
     put(?MODULE, Term),
