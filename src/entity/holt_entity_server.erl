@@ -651,7 +651,9 @@ redacted(Why, #data{config = #{name := Module}} = Data) ->
 %% A sender's context lasts until the next callback or wait.  So it covers the log of a crash, and
 %% the save that the handler has caused.
 -spec begin_context(#run{}, #data{}) -> #data{}.
-begin_context(#run{metadata = none, context = []}, Data) ->
+begin_context(#run{metadata = none, context = [], callback = Callback}, Data) when
+    Callback =/= handle_alarm; map_get(context, Data#data.config) =:= []
+->
     carry(none, end_context(Data));
 begin_context(Run, #data{config = Config, id = Id} = Before) ->
     #data{carrier = Carrier} = Data = carry(Run#run.metadata, end_context(Before)),

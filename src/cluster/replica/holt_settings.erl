@@ -3,7 +3,8 @@
 %% @doc Sends holtd the options of an instance that it has to respect.
 %%
 %% The daemon needs the quorum for its health report and for the names of C programs.  Of a
-%% supervisor it shows what it places, and where.
+%% supervisor it shows what it places, and where.  It refuses names in the registry of an entity
+%% type.
 -module(holt_settings).
 
 -export([new/1, send/4]).
@@ -24,8 +25,11 @@ new(#{name := Name, children := #{distribution := Distribution}} = Config) ->
             false -> children
         end,
     #{quorum => quorum(Config), places => Places, strategy => strategy(Distribution)};
-new(Config) ->
-    #{quorum => quorum(Config)}.
+new(#{name := Name} = Config) ->
+    case holt_fenced:is_fenced(Name) of
+        true -> #{quorum => quorum(Config), places => entities};
+        false -> #{quorum => quorum(Config)}
+    end.
 
 -spec strategy(Distribution :: term()) -> strategy().
 strategy(Distribution) when Distribution =:= uniform; Distribution =:= uniform_quorum -> hash;
