@@ -295,6 +295,8 @@ defmodule Holt.Entity do
     * `:store_ms` - the time limit of a store operation. Defaults to 4,000.
     * `:store_concurrency` - the number of store operations that this node runs at once, besides
       health checks. Defaults to 4.
+    * `:warn_after_ms` - the time after which a running callback, a due alarm or a waiting cast is
+      logged and listed as a problem, or `:infinity`. Defaults to 20,000.
     * `:store_queue_max` - the number of calls that may wait for a load or a save on this node.
       Further ones fail with `:overloaded`. Defaults to 50,000.
     * `:poll_ms` - how often the store is searched for due alarms. Defaults to 1,000.

@@ -234,15 +234,21 @@ failed(_Why, _Now, #courier{has_sender = false} = Courier) ->
 failed(Why, Now, #courier{failures = Before, is_failing = WasFailing, casts = Casts} = Courier) ->
     Paused = pause(Now, Courier#courier{mode = paused}),
     IsFailing = WasFailing orelse is_of_receiver(Why) orelse Before >= ?USUAL_FAILURES,
-    case IsFailing andalso queue:peek(Casts) of
-        {value, Cast} ->
-            Ms = Paused#courier.until_ms - Now,
-            Figures = #{failures => Before + 1, backoff_ms => Ms, casts => queue:len(Casts)},
-            Effects = [{failed, Cast, Why, Figures}, report(condition(Why), Paused)],
+    case queue:peek(Casts) of
+        {value, Cast} when IsFailing ->
+            Effects = [failure(Cast, Why, Now, Paused), report(condition(Why), Paused)],
             {Paused#courier{is_failing = true}, Effects};
+        %% An operator has ended a handler that hung, and may have to discard its cast.
+        {value, Cast} when Why =:= {outcome_unknown, killed} ->
+            {Paused, [failure(Cast, Why, Now, Paused), report(paused, Paused)]};
         _UsualOrEmpty ->
             {Paused, [report(paused, Paused)]}
     end.
+
+-spec failure(cast(), Why :: term(), NowMs :: integer(), Paused :: courier()) -> effect().
+failure(Cast, Why, Now, #courier{failures = Failures, until_ms = Until, casts = Casts}) ->
+    Figures = #{failures => Failures, backoff_ms => Until - Now, casts => queue:len(Casts)},
+    {failed, Cast, Why, Figures}.
 
 -spec pause(NowMs :: integer(), courier()) -> courier().
 pause(Now, #courier{stream = Stream, failures = Before} = Courier) ->

@@ -78,8 +78,9 @@ effect(poll) -> ". The node cannot read its alarms from the store".
 withheld(Group, Types) ->
     (finding(not_hosting, Group))#{
         message => [
-            ["for ", holt_problem_text:instances(Types), ", this node leaves its entities and "],
-            ["alarms to the other nodes, until it can write to its store ", name(Group)]
+            ["for ", holt_problem_text:instances(Types), ", this node "],
+            "leaves its entities and alarms to the other nodes",
+            [", until it can write to its store ", name(Group)]
         ],
         ending => ["this node no longer turns away the entities of ", name(Group)],
         after_ms := ?CHECK_MS

@@ -1,0 +1,111 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# Alert rules for the metrics of Holt.Metrics.text/0. List this file under rule_files. They assume
+# one job for each cluster. An entity type's option warn_after_ms sets what is hung or late.
+groups:
+  - name: holt
+    rules:
+      - alert: HoltStoreDown
+        expr: >-
+          min by (job, instance) (holt_store_up) == 0
+          and on (job, instance) holt_problems{kind="store_down"}
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ $labels.instance }} cannot write to its database
+          runbook: docs/guides/troubleshooting.md#store-down
+
+      - alert: HoltStoreCheckFailed
+        expr: >-
+          holt_problems{kind="store_check_failed"} > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has the wrong database, or lacks a migration or a policy
+          runbook: docs/guides/troubleshooting.md#store-check-failed
+
+      - alert: HoltNoQuorum
+        expr: >-
+          min by (job, instance) (holt_has_quorum) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ $labels.instance }} reaches too few members to run children
+          runbook: docs/guides/troubleshooting.md#no-quorum
+
+      - alert: HoltHandlerHung
+        expr: >-
+          holt_entity_handler_age_ms / 1000
+          and on (job, instance, name) holt_problems{kind="handler_hung"}
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            A handler of {{ $labels.name }} has run for {{ $value | humanizeDuration }}
+          runbook: docs/guides/troubleshooting.md#handler-hung
+
+      - alert: HoltChildrenDown
+        expr: >-
+          sum by (job, name) (holt_children_down)
+          and on (job, name) holt_problems{kind="children_down"}
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            Children of {{ $labels.name }} keep crashing or cannot start
+          runbook: docs/guides/troubleshooting.md#children-down
+
+      - alert: HoltOverloaded
+        expr: >-
+          max by (job, name) (holt_problems{kind="overloaded"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.name }} refuses requests
+          runbook: docs/guides/troubleshooting.md#overloaded
+
+      - alert: HoltAlarmsLate
+        expr: >-
+          max by (job, name) (holt_entity_alarm_lateness_ms) / 1000
+          and on (job, name) holt_problems{kind="alarms_late"}
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            An alarm of {{ $labels.name }} is {{ $value | humanizeDuration }} late
+          runbook: docs/guides/troubleshooting.md#alarms-late
+
+      - alert: HoltCastsLate
+        expr: >-
+          max by (job, name) (holt_entity_cast_age_ms) / 1000
+          and on (job, name) holt_problems{kind="casts_late"}
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            A cast to {{ $labels.name }} has waited {{ $value | humanizeDuration }}
+          runbook: docs/guides/troubleshooting.md#casts-late
+
+      - alert: HoltClockOffset
+        expr: >-
+          abs(holt_clock_offset_ms) / 1000 > 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The clocks of {{ $labels.instance }} and {{ $labels.member_node }} differ by
+            {{ $value | humanizeDuration }}
+          runbook: docs/guides/troubleshooting.md#clock-offset
