@@ -31,8 +31,8 @@ checked(Store, Check, _PassedOrNone) ->
     Key = {store, group(Store), {check, Check}},
     case holt_conditions:find(Key) of
         {ok, _Reason} ->
-            lists:foreach(fun(Work) -> succeeded(Store, Work) end, [entity, poll, lease]),
-            holt_conditions:release(Key);
+            OfWork = [{store, group(Store), Work} || Work <- [entity, poll, lease]],
+            lists:foreach(fun holt_conditions:release/1, [Key | OfWork]);
         error ->
             ok
     end.

@@ -7,15 +7,15 @@
 %%   pending ----------------------> open ------------------------------> ended
 %% '''
 %%
-%% A problem that returns soon gets twice the quiet time.  So one that comes and goes for an hour
-%% takes a few lines of the log.
+%% The quiet time is 0 at first, and grows each time the problem returns soon.  So one that comes
+%% and goes for an hour takes a few lines of the log.
 -module(holt_problem_ledger).
 
 -export([new/0, step/3, open/1]).
 
 -export_type([ledger/0, finding/0, line/0]).
 
--define(QUIET, {500, 2, 60000}).
+-define(QUIET, {1000, 2, 60000}).
 -define(FORGET_MS, 60000).
 %% Of a crowd, so many problems are logged in that time.  The others wait for their lines.
 -define(CROWD_MAX, 5).
@@ -94,14 +94,14 @@ log(Problem, _Now, Logged) ->
 missed(#problem{state = State} = Problem, Time) when State =:= pending; State =:= unlogged ->
     {[], Problem#problem{state = ended, gone_at = Time}};
 missed(#problem{gone_at = none} = Problem, Time) ->
-    {[], Problem#problem{gone_at = Time}};
+    missed(Problem#problem{gone_at = Time}, Time);
 missed(#problem{state = ended, gone_at = {At, _}}, {Now, _}) when Now - At >= ?FORGET_MS ->
     {[], forgotten};
 missed(#problem{state = ended} = Problem, _Time) ->
     {[], Problem};
 missed(#problem{state = logged} = Problem, {Now, _} = Time) ->
     #problem{gone_at = {At, UnixMs}, finding = Finding, ends = Ends} = Problem,
-    case Now - At >= holt_backoff:pause(Ends, ?QUIET) of
+    case Ends =:= 0 orelse Now - At >= holt_backoff:pause(Ends - 1, ?QUIET) of
         true ->
             Line = {ended, Finding, max(0, UnixMs - map_get(since, Finding))},
             {[Line], Problem#problem{state = ended, gone_at = Time, ends = Ends + 1}};

@@ -96,7 +96,8 @@ refuse_writes(Error, Config, Fun) ->
     try
         Fun()
     after
-        Sql("DROP FUNCTION refuse CASCADE")
+        Sql("DROP TRIGGER refuse ON holt_store"),
+        Sql("DROP FUNCTION refuse")
     end.
 
 wrong_database(Config) ->
@@ -115,6 +116,7 @@ wrong_database(Config) ->
 
 hung_handler_and_its_casts(Config) ->
     [A] = start(1, [type(#{warn_after_ms => 500})]),
+    [1] = add(A, [ledger]),
     ok = store_cast(A, first, fun ?MODULE:hang/1),
     await(fun() -> gauges(entity_handler_age_ms, A) >= [500] end),
     [ok = store_cast(A, Id, {add, n}) || Id <- lists:seq(1, 5)],
@@ -126,7 +128,7 @@ hung_handler_and_its_casts(Config) ->
     ok = call(A, persistent_term, put, [?MODULE, repaired]),
     kill(A, ledger),
     await_problems([], A),
-    ?assertEqual(#{n => 5}, call(A, holt_entity, call, [?E, ledger, get])),
+    ?assertEqual(#{n => 6}, call(A, holt_entity, call, [?E, ledger, get])),
     ?assertEqual([0, 0], gauges(entity_handler_age_ms, A) ++ gauges(entity_cast_age_ms, A)),
     [Began, Ended] = lines(A, "callback"),
     assert_text("holt_ct_entity ledger has been in one callback.*SUITE:hang/1", Began),
@@ -165,6 +167,7 @@ crowd_of_hung_handlers(_Config) ->
 
 cast_that_always_hangs_can_be_discarded(_Config) ->
     [A] = start(1, [type(#{warn_after_ms => 6000})]),
+    [1] = add(A, [ledger]),
     ok = store_cast(A, order, fun ?MODULE:hang/1),
     ok = store_cast(A, order, {add, n}),
     await_problems([handler_hung, casts_late], A),
@@ -176,7 +179,7 @@ cast_that_always_hangs_can_be_discarded(_Config) ->
     kill(A, ledger),
     await_problems([], A),
     ?assertEqual([], call(A, holt_entity, stuck, [?E])),
-    ?assertEqual(#{n => 1}, call(A, holt_entity, call, [?E, ledger, get])).
+    ?assertEqual(#{n => 2}, call(A, holt_entity, call, [?E, ledger, get])).
 
 %% Each sweep finds them in a callback.
 busy_entities_have_no_problem(_Config) ->
