@@ -27,8 +27,12 @@ call(Callback, Arguments, Name) ->
             _ =
                 holt_log:may_say(Name, callbacks) andalso
                     ?LOG_ERROR(
-                        "holt: instance ~ts: the callback ~0p raised ~p:~0tP~n~0tP",
-                        [holt_log:instance(Name), Callback, Class, Reason, 12, Stack, 30],
+                        "holt: instance ~ts: the callback ~ts raised ~ts",
+                        [
+                            holt_log:instance(Name),
+                            holt_error:show(Callback, 12),
+                            holt_syntax:exception(Class, Reason, Stack)
+                        ],
                         holt_log:meta(Name, #{callback => Callback})
                     ),
             ok

@@ -88,8 +88,8 @@ warn(_Name, []) ->
     ok;
 warn(Name, Ignored) ->
     ?LOG_WARNING(
-        "holt: instance ~ts: these options are ignored, as in Horde: ~0tp; remove them",
-        [holt_log:instance(Name), Ignored],
+        "holt: instance ~ts: these options are ignored, as in Horde: ~ts; remove them",
+        [holt_log:instance(Name), holt_error:show(Ignored, infinity)],
         holt_log:meta(Name, #{})
     ).
 

@@ -129,19 +129,15 @@ name(Name) ->
 %% @doc A term on one line, cut short, as its users write it: where Elixir runs, in Elixir.
 -spec show(term(), Limit :: pos_integer() | infinity) -> unicode:chardata().
 show(Term, Limit) ->
-    Inspect = 'Elixir.Kernel',
-    case erlang:function_exported(Inspect, inspect, 2) of
-        true -> Inspect:inspect(Term, [{limit, Limit}, {width, infinity}]);
-        false when Limit =:= infinity -> io_lib:format("~0tp", [Term]);
-        false -> io_lib:format("~0tP", [Term, Limit])
-    end.
+    holt_syntax:term(Term, Limit, numbers).
 
 %%--------------------------------------------------------------------
 %% Internal
 
+%% A charlist in place of a string is a common wrong argument.
 -spec show(term()) -> unicode:chardata().
 show(Term) ->
-    show(Term, 10).
+    holt_syntax:term(Term, 10, charlists).
 
 -spec arity([term()] | arity()) -> arity().
 arity(Arguments) when is_list(Arguments) -> length(Arguments);

@@ -445,8 +445,8 @@ log_ignored(Key) ->
             ok;
         false ->
             ok = persistent_term:put(Said, true),
-            Text = "holt: the option ~p has no effect in holt and is ignored",
-            ?LOG_NOTICE(Text, [Key], holt_log:meta())
+            Text = "holt: the option ~ts has no effect in holt and is ignored",
+            ?LOG_NOTICE(Text, [holt_error:name(Key)], holt_log:meta())
     end.
 
 -spec ok({ok, Result} | {error, cause()}) -> Result.

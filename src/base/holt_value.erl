@@ -69,8 +69,12 @@ decode(Name, Stored) ->
                 holt_log:may_say(Name, values) andalso
                     ?LOG_WARNING(
                         "holt: instance ~ts: OTP ~s cannot decode a value, which reads as "
-                        "{holt_encoded, Bytes} on this node; run the OTP release of its writer",
-                        [holt_log:instance(Name), erlang:system_info(otp_release)],
+                        "~s on this node; run the OTP release of its writer",
+                        [
+                            holt_log:instance(Name),
+                            erlang:system_info(otp_release),
+                            holt_syntax:hint("{holt_encoded, Bytes}", "{:holt_encoded, bytes}")
+                        ],
                         holt_log:meta(Name, #{})
                     ),
             Encoded

@@ -165,8 +165,8 @@ conflict({Loser, Key, Binary, Winner} = Conflict, false, #contests{} = Contests)
     },
     Metadata = #{key => Key, value => Value, lost => Loser, won => Winner},
     ok = holt_bell:tell(Name, [holt, name, conflict], #{count => 1}, Metadata),
-    Text = "name conflict: ~p has lost the name ~ts to ~p on ~ts",
-    ok = say(Text, [Loser, holt_error:show(Key, 12), Winner, node(Winner)], Metadata, Contests),
+    Text = "name conflict: ~ts has lost the name ~ts to ~ts on ~ts",
+    ok = say(Text, [show(Loser), show(Key), show(Winner), node(Winner)], Metadata, Contests),
     remember(Key, Last, Contests).
 
 %% @doc Returns the exit reason for a value of the option `conflict_exit'.
@@ -183,8 +183,8 @@ grace(Loser, #contests{grace_ms = GraceMs} = Contests) when
         true ->
             true = exit(Loser, kill),
             ok = counters:add(Contests#contests.tally, ?LOSERS_KILLED, 1),
-            Text = "killed ~p, which was still running ~b ms after losing a name conflict",
-            ok = say(Text, [Loser, GraceMs], #{killed => Loser}, Contests),
+            Text = "killed ~ts, which was still running ~b ms after losing a name conflict",
+            ok = say(Text, [show(Loser), GraceMs], #{killed => Loser}, Contests),
             Contests;
         false ->
             Contests
@@ -404,9 +404,9 @@ blame(said, _Contest, Contests) ->
 blame(What, #contest{own = #{key := Key}}, #contests{rule = Rule} = Contests) ->
     ok = counters:add(Contests#contests.tally, ?CONTESTS_FAILED, 1),
     ok = say(
-        "the conflict function ~0p failed, so the newest registration keeps the name ~ts "
-        "unless its process is stopping: ~0tP",
-        [Rule, holt_error:show(Key, 12), What, 12],
+        "the conflict function ~ts failed, so the newest registration keeps the name ~ts "
+        "unless its process is stopping: ~ts",
+        [show(Rule), show(Key), show(What)],
         #{key => Key, conflict => Rule},
         Contests
     ),
@@ -453,6 +453,10 @@ rival(Key, Claim) ->
 
 %%--------------------------------------------------------------------
 %% The log
+
+-spec show(term()) -> unicode:chardata().
+show(Term) ->
+    holt_error:show(Term, 12).
 
 -spec say(string(), [term()], map(), contests()) -> ok.
 say(Format, Arguments, Meta, #contests{name = Name}) ->

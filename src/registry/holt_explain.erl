@@ -120,8 +120,8 @@ text(#{registry := Name, key := Key, owner := Owner} = Explanation) ->
 
 -spec line(string(), pid(), map()) -> iodata().
 line(Role, Pid, #{member := Member, time := Time, value := Value}) ->
-    io_lib:format("  ~ts ~p of ~ts, since ~ts, value ~ts~n", [
-        Role, Pid, member(Member), Time, holt_error:show(Value, ?DEPTH)
+    io_lib:format("  ~ts ~ts of ~ts, since ~ts, value ~ts~n", [
+        Role, holt_error:show(Pid, ?DEPTH), member(Member), Time, holt_error:show(Value, ?DEPTH)
     ]).
 
 -spec rank(map()) -> iodata().
@@ -143,8 +143,8 @@ sibling(#{pid := Pid} = Row) ->
 conflict(none) ->
     "";
 conflict(#{lost := Lost, won := Won, time := Time, value := Value}) ->
-    io_lib:format("  last conflict ~ts: ~p lost it to ~p, value ~ts~n", [
-        Time, Lost, Won, holt_error:show(Value, ?DEPTH)
+    io_lib:format("  last conflict ~ts: ~ts lost it to ~ts, value ~ts~n", [
+        Time | [holt_error:show(Term, ?DEPTH) || Term <- [Lost, Won, Value]]
     ]).
 
 -spec member(holt_nif:member()) -> iodata().

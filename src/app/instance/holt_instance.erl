@@ -68,11 +68,14 @@ start_link(#{name := Name} = Config) ->
         true ->
             start_root(Config);
         false ->
+            Start = holt_syntax:hint(
+                "application:ensure_all_started(holt)", "Application.ensure_all_started(:holt)"
+            ),
             %% Without holt's log domain, which OTP's default handler drops until holt has started.
             ?LOG_ERROR(
                 "holt: instance ~ts cannot start, because the application holt is not running. "
-                "Add it to your dependencies, or call Application.ensure_all_started(:holt) first",
-                [holt_log:instance(Name)]
+                "Add it to your dependencies, or call ~s first",
+                [holt_log:instance(Name), Start]
             ),
             {error, {not_started, holt}}
     end.

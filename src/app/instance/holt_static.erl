@@ -120,8 +120,8 @@ unlisted(Name, Id, IsLogged) ->
         #{unlisted_children := keep} ->
             Text =
                 "its child ~ts keeps running, although no member lists it any more. Stop it with "
-                "terminate_child/2, or set the option unlisted_children to stop",
-            _ = IsLogged orelse holt_reports:log(warning, Name, Text, [Id]),
+                "terminate_child/2, or set the option unlisted_children to ~ts",
+            _ = IsLogged orelse holt_reports:log(warning, Name, Text, [Id, stop]),
             {unlisted, Id}
     end.
 

@@ -46,11 +46,13 @@ warn(Key) ->
     {Edits, Nearest} = lists:min([{distance(Text, atom_to_list(Of)), Of} || Of <- known()]),
     Advice =
         case 2 * Edits =< length(Text) of
-            true -> io_lib:format("did you mean ~p?", [Nearest]);
+            true -> ["did you mean ", holt_error:name(Nearest), "?"];
             false -> "the settings are listed in docs/reference/options.md"
         end,
     ?LOG_WARNING(
-        "holt: the setting ~tp is unknown and ignored; ~s", [Key, Advice], holt_log:meta()
+        "holt: the setting ~ts is unknown and ignored; ~ts",
+        [holt_error:name(Key), Advice],
+        holt_log:meta()
     ).
 
 %% The Levenshtein distance.  A row has the distances to each prefix of `Right'.

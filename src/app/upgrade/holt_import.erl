@@ -154,10 +154,11 @@ add({_, Node} = Member, #data{name = Name, old = Old, config = Config} = Data) -
     Find = fun() -> holt_import_source:root(Member, Config) end,
     case lists:member(Member, maps:values(Old)) orelse attempt(Find) of
         Root when is_pid(Root) ->
+            Await = holt_syntax:hint("holt_cluster:await_import/1", "Holt.Cluster.await_import/1"),
             ?LOG_NOTICE(
                 "holt: instance ~ts imports from ~ts, which runs holt 0.1.0; upgrade that node, "
-                "and call holt_cluster:await_import/1 here before stopping the last old one",
-                [holt_log:instance(Name), Node],
+                "and call ~s here before stopping the last old one",
+                [holt_log:instance(Name), Node, Await],
                 holt_log:meta(Name, #{member => Member})
             ),
             schedule(0, publish(Data#data{old = Old#{monitor(process, Root) => Member}}));
@@ -234,8 +235,12 @@ read(#data{name = Name, held = [{Source, _} | _]} = Data) ->
             _ =
                 holt_log:may_say(Name, stalls) andalso
                     ?LOG_WARNING(
-                        "holt: instance ~ts cannot read from ~ts, and will retry: ~0tP",
-                        [holt_log:instance(Name), holt_log:member(Name, Source), Reason, 20],
+                        "holt: instance ~ts cannot read from ~ts, and will retry: ~ts",
+                        [
+                            holt_log:instance(Name),
+                            holt_log:member(Name, Source),
+                            holt_error:show(Reason, 20)
+                        ],
                         holt_log:meta(Name, #{member => Source})
                     ),
             {again, Data}

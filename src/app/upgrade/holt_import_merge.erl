@@ -118,8 +118,8 @@ checked({_, Reason}, Done, Name, Key) when Done =/= deleted ->
     _ =
         holt_log:may_say(Name, values) andalso
             ?LOG_ERROR(
-                "holt: instance ~ts cannot import ~ts: ~p; use the size limits of the old nodes",
-                [holt_log:instance(Name), holt_error:show(Key, 10), Reason],
+                "holt: instance ~ts cannot import ~ts: ~ts; use the size limits of the old nodes",
+                [holt_log:instance(Name), holt_error:show(Key, 10), holt_error:show(Reason, 20)],
                 holt_log:meta(Name, #{})
             ),
     refused;

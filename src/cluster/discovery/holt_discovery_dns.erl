@@ -53,7 +53,8 @@ validate(Options) ->
             "a DNS name as a string, a list of them, or ignore"},
         {type, Default, {one_of, [a, aaaa, srv]}},
         {basename, own, {parse, fun basename/1},
-            "the part of a node name before the @, or {prefix, Text}"},
+            "the part of a node name before the @, or " ++
+                holt_syntax:hint("{prefix, Text}", "{:prefix, text}")},
         {interval_ms, 2000, {integer, 100, 3600000}}
     ]).
 
@@ -195,8 +196,8 @@ log_failure(Failure) ->
     case holt_log:may_say(holt_discovery, callbacks) of
         true ->
             ?LOG_WARNING(
-                "holt: discovery by ~p failed in part: ~0tP; retrying",
-                [?MODULE, Failure, 30],
+                "holt: discovery by ~ts failed in part: ~ts; retrying",
+                [holt_error:name(?MODULE), holt_error:show(Failure, 30)],
                 holt_log:meta()
             );
         false ->

@@ -33,7 +33,7 @@ warn_of_similar(Nodes) ->
     Expected = lists:map(fun holt_node_name:split/1, Nodes),
     Answers = names(lists:usort([Host || {_, Host} <- Expected])),
     Similar = [
-        [Host, Base, Other, stem(Base)]
+        [Host, Base, io_lib:write_string(Other), prefix_option(Base)]
      || {Base, Host} <- Expected,
         {Asked, {ok, Names}} <- Answers,
         Asked =:= Host,
@@ -46,14 +46,19 @@ warn_of_similar(Nodes) ->
             false;
         [Arguments | _] ->
             ?LOG_WARNING(
-                "holt: ~ts runs no node with the base name ~ts, but runs ~tp. If the base name "
+                "holt: ~ts runs no node with the base name ~ts, but runs ~ts. If the base name "
                 "changes with each deploy, old and new nodes never meet: give holt_discovery_dns "
-                "the option basename: {:prefix, \"~ts\"}",
+                "the option ~ts",
                 Arguments,
                 holt_log:meta()
             ),
             true
     end.
+
+-spec prefix_option(Base :: string()) -> io_lib:chars().
+prefix_option(Base) ->
+    Format = holt_syntax:hint("basename => {prefix, ~ts}", "basename: {:prefix, ~ts}"),
+    io_lib:format(Format, [io_lib:write_string(stem(Base))]).
 
 %% A generated name ends with an id after a separator, or with a number.
 -spec stem(Base :: string()) -> string().

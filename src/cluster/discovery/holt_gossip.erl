@@ -142,8 +142,9 @@ announce(IsQuery, #state{options = #{addresses := Addresses, port := Port}} = St
                 {ok, count(sent, After)};
             {{error, Reason}, After} ->
                 To = inet:ntoa(Address),
-                Format = "cannot use ~s port ~b: ~0p",
-                {{error, {Reason, To, Port}}, warn(send_failed, Format, [To, Port, Reason], After)}
+                Format = "cannot use ~s port ~b: ~ts",
+                Arguments = [To, Port, holt_error:show(Reason, 20)],
+                {{error, {Reason, To, Port}}, warn(send_failed, Format, Arguments, After)}
         end
     end,
     lists:mapfoldl(Send, State, Addresses).
@@ -258,7 +259,7 @@ warn(Result, Format, Arguments, State) ->
     _ =
         is_power_of_ten(Count) andalso
             ?LOG_WARNING(
-                "holt: gossip " ++ Format ++ " (~p, ~b so far)",
+                "holt: gossip " ++ Format ++ " (~s, ~b so far)",
                 Arguments ++ [Result, Count],
                 holt_log:meta()
             ),

@@ -278,8 +278,12 @@ call(Event, Measurements, Metadata, Name, Setting) ->
             _ =
                 holt_log:may_say(Name, callbacks) andalso
                     ?LOG_ERROR(
-                        "holt: instance ~ts: the telemetry handler for ~0p raised ~p:~0tP~n~0tP",
-                        [holt_log:instance(Name), Event, Class, Reason, 12, Stack, 30],
+                        "holt: instance ~ts: the telemetry handler for ~ts raised ~ts",
+                        [
+                            holt_log:instance(Name),
+                            holt_error:show(Event, 12),
+                            holt_syntax:exception(Class, Reason, Stack)
+                        ],
                         holt_log:meta(Name, #{event => Event})
                     ),
             ok

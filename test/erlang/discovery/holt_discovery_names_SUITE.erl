@@ -56,10 +56,10 @@ similar_base_name_is_logged_once(Config) ->
     {Base, Host} = holt_node_name:split(B),
     set_records(A, #{"app.test" => [Host]}),
     restart(A, #{query => "app.test", type => srv, basename => Base ++ "0"}),
-    wait_until(fun() -> holt_ct_log:lines(A, "basename: {:prefix,") =/= [] end),
+    wait_until(fun() -> holt_ct_log:lines(A, "basename => {prefix,") =/= [] end),
     Asked = questions(A),
     wait_until(fun() -> questions(A) > Asked + 2 end),
-    ?assertMatch([_], holt_ct_log:lines(A, "basename: {:prefix,")).
+    ?assertMatch([_], holt_ct_log:lines(A, "basename => {prefix,")).
 
 boot_waits_for_a_failing_lookup_and_a_prefix_finds_the_peer(Config) ->
     [A, B] = proplists:get_value(nodes, Config),
