@@ -3,7 +3,7 @@
 %% @doc Connects to one node, with backoff, and finds out why an attempt failed.
 -module(holt_discovery_attempt).
 
--export([start_link/2, explain/1, family/0]).
+-export([start_link/2, explain/1, level/2, family/0]).
 
 -export_type([reason/0]).
 
@@ -12,6 +12,9 @@
 
 %% The timeout of each step of a diagnosis.
 -define(PROBE_MS, 500).
+
+%% How long a source may list a node that has yet to start, or has stopped.
+-define(ABSENCE_MS, 120000).
 
 -type reason() ::
     not_distributed
@@ -32,19 +35,24 @@ start_link(Node, Cause) ->
     proc_lib:spawn_link(fun() ->
         %% A node that drops each connection at once must not cause a busy loop.
         _ = Cause =:= lost andalso timer:sleep(jitter(2 * ?BACKOFF_MS_MIN)),
-        connect(Parent, Node, ?BACKOFF_MS_MIN)
+        connect(Parent, Node, ?BACKOFF_MS_MIN, none)
     end).
 
--spec connect(pid(), node(), pos_integer()) -> ok.
-connect(Parent, Node, BackoffMs) ->
+-spec connect(pid(), node(), pos_integer(), Last :: reason() | none) -> ok.
+connect(Parent, Node, BackoffMs, Last) ->
     Started = erlang:monotonic_time(millisecond),
     case attempt(Node, Started) of
         ok ->
             ok;
+        {error, handshake_failed} when Last =/= handshake_failed ->
+            %% A node that boots may have opened its port between the attempt and the diagnosis,
+            %% and one that stops may be about to close it.
+            timer:sleep(?BACKOFF_MS_MIN),
+            connect(Parent, Node, BackoffMs, handshake_failed);
         {error, Reason} ->
             Parent ! {connect_failed, self(), Node, Reason},
             timer:sleep(max(0, jitter(BackoffMs) - elapsed(Started))),
-            connect(Parent, Node, min(2 * BackoffMs, ?BACKOFF_MS_MAX))
+            connect(Parent, Node, min(2 * BackoffMs, ?BACKOFF_MS_MAX), Reason)
     end.
 
 -spec attempt(node(), integer()) -> ok | {error, reason()}.
@@ -102,6 +110,15 @@ family() ->
     case init:get_argument(proto_dist) of
         {ok, [["inet6" ++ _ | _] | _]} -> inet6;
         _ -> inet
+    end.
+
+%% @doc Returns the log level of a failure after `Ms' of attempts.  In every deploy, DNS lists a pod
+%% before its node runs and after it has stopped.
+-spec level(reason(), Ms :: integer()) -> notice | warning.
+level(Reason, Ms) ->
+    case lists:member(Reason, [host_not_found, not_running, port_closed, timeout]) of
+        true when Ms < ?ABSENCE_MS -> notice;
+        _ -> warning
     end.
 
 %% @doc Describes a failure and its likely fix.

@@ -29,7 +29,10 @@
 
 -record(peer, {
     status :: connecting | connected | excluded | {error, holt_discovery_attempt:reason()},
-    worker = none :: none | pid()
+    worker = none :: none | pid(),
+    %% When the attempts to connect began, and the level at which their failure was last logged.
+    since = 0 :: integer(),
+    level = none :: none | notice | warning
 }).
 
 -record(state, {
@@ -114,7 +117,9 @@ update_source(_Module, {ok, Nodes}, Source) ->
 update_source(_Module, Error, #source{status = Error} = Source) ->
     Source;
 update_source(Module, {error, Reason} = Error, Source) ->
-    log(warning, callbacks, "holt: discovery by ~p failed: ~0tP; retrying", [Module, Reason, 30]),
+    log(warning, callbacks, "holt: discovery by ~ts failed: ~ts; retrying", [
+        holt_error:name(Module), holt_error:show(Reason, 30)
+    ]),
     Source#source{status = Error}.
 
 -spec found_by(node(), state()) -> [module()].
@@ -144,7 +149,9 @@ new_peer(Node, #state{filter = Filter} = State) ->
             {true, true} -> {#peer{status = connected}, "already connected"};
             {true, false} -> {start_worker(Node, found), "connecting"}
         end,
-    log(notice, members, "holt: ~p found ~p: ~s", [hd(found_by(Node, State)), Node, Text]),
+    log(notice, members, "holt: ~ts found ~ts: ~s", [
+        holt_error:name(hd(found_by(Node, State))), holt_error:name(Node), Text
+    ]),
     Peer.
 
 -spec connection_changed(node(), up | down, state()) -> state().
@@ -159,26 +166,31 @@ connection_changed(Node, Change, #state{peers = Peers} = State) ->
 
 -spec peer_after(up | down, node()) -> #peer{}.
 peer_after(up, Node) ->
-    log(notice, members, "holt: connected to discovered node ~p", [Node]),
+    log(notice, members, "holt: connected to discovered node ~ts", [holt_error:name(Node)]),
     #peer{status = connected};
 peer_after(down, Node) ->
     start_worker(Node, lost).
 
 -spec failed(node(), holt_discovery_attempt:reason(), #peer{}, state()) -> state().
 failed(Node, Reason, Peer, #state{peers = Peers, failures = Failures} = State) ->
+    Level = holt_discovery_attempt:level(Reason, holt_deadline:new(0) - Peer#peer.since),
     _ =
-        Peer#peer.status =/= {error, Reason} andalso
-            log(warning, refusals, "holt: cannot connect to ~p, found by ~p: ~s (~p); retrying", [
-                Node, hd(found_by(Node, State)), holt_discovery_attempt:explain(Reason), Reason
+        {Peer#peer.status, Peer#peer.level} =/= {{error, Reason}, Level} andalso
+            log(Level, refusals, "holt: cannot connect to ~ts, found by ~ts: ~s (~s); retrying", [
+                holt_error:name(Node),
+                holt_error:name(hd(found_by(Node, State))),
+                holt_discovery_attempt:explain(Reason),
+                Reason
             ]),
     check_boot(State#state{
-        peers = Peers#{Node := Peer#peer{status = {error, Reason}}},
+        peers = Peers#{Node := Peer#peer{status = {error, Reason}, level = Level}},
         failures = maps:update_with(Reason, fun(Count) -> Count + 1 end, 1, Failures)
     }).
 
 -spec start_worker(node(), found | lost) -> #peer{}.
 start_worker(Node, Cause) ->
-    #peer{status = connecting, worker = holt_discovery_attempt:start_link(Node, Cause)}.
+    Worker = holt_discovery_attempt:start_link(Node, Cause),
+    #peer{status = connecting, worker = Worker, since = holt_deadline:new(0)}.
 
 -spec stop_worker(#peer{}) -> true.
 stop_worker(#peer{worker = none}) ->

@@ -10,6 +10,7 @@
     wrong_setting_names_itself/1,
     only_gossip_needs_crypto/1,
     static_list_reconnects_and_reports/1,
+    absent_node_is_no_warning_at_first/1,
     excluded_nodes_are_not_connected/1,
     unlisted_node_stays_connected/1,
     faulty_source_does_not_stop_the_application/1,
@@ -22,7 +23,11 @@
 -import(holt_test, [call/2, call/4]).
 
 all() ->
-    [discovery_is_off_by_default, faulty_source_does_not_stop_the_application] ++
+    [
+        discovery_is_off_by_default,
+        faulty_source_does_not_stop_the_application,
+        absent_node_is_no_warning_at_first
+    ] ++
         holt_ct:extended([
             wrong_setting_names_itself,
             only_gossip_needs_crypto,
@@ -100,6 +105,23 @@ static_list_reconnects_and_reports(_Config) ->
             "connect_failures_total{name=\"holt_discovery\",reason=\"not_running\"}~i"
         ]
     ].
+
+absent_node_is_no_warning_at_first(_Config) ->
+    [A, B] = start_nodes(2),
+    Absent = list_to_atom("absent_" ++ atom_to_list(B)),
+    true = call(A, erlang, set_cookie, [B, wrong]),
+    ok = call(A, logger, set_primary_config, [level, notice]),
+    ok = call(A, logger, add_handler, [?MODULE, ?MODULE, #{}]),
+    ok = configure(A, [{discovery, [static([Absent, B])]}]),
+    await_status(A, Absent, {error, not_running}),
+    await_status(A, B, {error, handshake_failed}),
+    Levels = fun(Node) ->
+        Pattern = ["(\\w+): holt: cannot connect to '?", atom_to_list(Node)],
+        re:run(call(A, persistent_term, get, [?MODULE]), Pattern, [global, {capture, [1], list}])
+    end,
+    ?assertEqual({match, [["notice"]]}, Levels(Absent)),
+    ?assertEqual({match, [["warning"]]}, Levels(B)),
+    ?assertEqual(warning, holt_discovery_attempt:level(not_running, 120000)).
 
 excluded_nodes_are_not_connected(_Config) ->
     [A, B, C] = Nodes = start_nodes(3),
