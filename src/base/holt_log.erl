@@ -14,8 +14,6 @@
 %% table that belongs to {@link holt_sup}; without the application nothing is said.
 -module(holt_log).
 
--include_lib("kernel/include/logger.hrl").
-
 -export([new_table/0, may_say/2, meta/0, meta/2, tally/1, forget/1]).
 -export([instance/1, member/2]).
 -export([show/0, unshow/0]).
@@ -96,11 +94,13 @@ count(Name, Topic, Now) ->
         Former ->
             true = ets:insert(?TABLE, {Key, Now, 1}),
             _ = [
-                ?LOG(
+                holt_log_merge:log(
                     summary_level(Topic),
-                    "holt: instance ~ts: suppressed ~b further messages about ~p",
-                    [instance(Name), Lines - ?LINES_MAX, Topic],
-                    meta(Name, #{})
+                    Name,
+                    node(),
+                    "holt: ~ts: suppressed ~b further messages about ~s",
+                    [{sum, Lines - ?LINES_MAX}, Topic],
+                    #{}
                 )
              || {_, _, Lines} <- Former, Lines > ?LINES_MAX
             ],

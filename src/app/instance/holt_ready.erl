@@ -310,23 +310,31 @@ older_description(Answer) ->
 
 -spec log([reason()]) -> ok.
 log(Reasons) ->
-    New =
+    Logged =
         case holt_node_facts:get({?MODULE, logged}) of
-            none -> Reasons;
-            Logged -> [Reason || Reason <- Reasons, not lists:member(topic(Reason), Logged)]
+            none -> [];
+            Topics -> Topics
         end,
+    New = [Reason || Reason <- Reasons, not lists:member(topic(Reason), Logged)],
     case New =/= [] andalso holt_log:may_say(holt_cluster, members) of
         true ->
             Text = holt_ready_text:explain(New),
             ?LOG(level(New), "holt: this node is not ready: ~ts", [Text], holt_log:meta()),
-            holt_node_facts:put({?MODULE, logged}, lists:map(fun topic/1, Reasons));
+            %% The steps of a boot come and go with each instance that starts.
+            Steps = [Topic || {boot, _} = Topic <- Logged],
+            Current = lists:map(fun topic/1, Reasons),
+            holt_node_facts:put({?MODULE, logged}, lists:usort(Steps ++ Current));
         false ->
             ok
     end.
 
-%% The text of a driver's error may differ at each attempt.
+%% The text of a driver's error may differ at each attempt.  What is part of every boot is logged
+%% once for all instances.
 -spec topic(reason()) -> term().
-topic({no_store, Type, _Why} = Reason) -> {no_store, Type, level([Reason])};
+topic({no_store, _Type, Why}) when Why =:= not_synchronized; Why =:= not_checked -> {boot, Why};
+topic({no_store, Type, _Why}) -> {no_store, Type};
+topic({not_synchronized, _Name, Nodes}) -> {boot, Nodes};
+topic({admitting_voter, _Name}) -> {boot, admitting_voter};
 topic(Reason) -> Reason.
 
 %% The other reasons are part of every boot.

@@ -45,6 +45,8 @@ init([]) ->
 -spec handle_event(term(), []) -> {ok, []}.
 handle_event(sigterm, []) ->
     ok = holt_node_facts:put(?MODULE, has_arrived),
+    %% The log handlers of other applications stop before holt does.
+    ok = holt_log_merge:flush(),
     case {application:get_env(holt, drain_on_sigterm, true), holt_parts:settings(holt_default)} of
         {true, #{supervisor := Supervisor}} -> {hand_over(Supervisor), []};
         _ -> {ok, []}

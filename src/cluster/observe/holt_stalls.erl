@@ -61,17 +61,21 @@ is_stalled(from, #{refused := Before}, #{refused := Now}) ->
     maps:with(?INVALID, Before) =/= maps:with(?INVALID, Now).
 
 -spec log(atom(), direction(), map()) -> ok.
-log(Name, to, #{member := Member, version := Version, acked := Acked}) ->
-    ?LOG_ERROR(
-        "holt: instance ~ts: replication to ~ts is stalled with ~b changes unacknowledged; "
+log(Name, to, #{member := {_, Node} = Member, version := Version, acked := Acked}) ->
+    holt_log_merge:log(
+        error,
+        Name,
+        Node,
+        "holt: ~ts: replication to ~ts is stalled with ~b changes unacknowledged; "
         "the peer refuses them or is not responding: check its log",
-        [holt_log:instance(Name), holt_log:member(Name, Member), Version - Acked],
-        holt_log:meta(Name, #{member => Member, stalled => to})
+        [holt_log:member(Name, Member), {sum, Version - Acked}],
+        #{member => Member, stalled => to}
     );
 log(Name, from, #{member := Member, refused := Refused}) ->
+    Counts = holt_error:show(maps:with(?INVALID, Refused), 20),
     ?LOG_ERROR(
         "holt: instance ~ts: replication from ~ts is stalled: its messages keep being refused "
-        "(~0p); upgrade holt on that node, or remove the entry that it cannot replicate",
-        [holt_log:instance(Name), holt_log:member(Name, Member), maps:with(?INVALID, Refused)],
+        "(~ts); upgrade holt on that node, or remove the entry that it cannot replicate",
+        [holt_log:instance(Name), holt_log:member(Name, Member), Counts],
         holt_log:meta(Name, #{member => Member, stalled => from})
     ).

@@ -20,8 +20,6 @@
 %% '''
 -module(holt_links).
 
--include_lib("kernel/include/logger.hrl").
-
 -export([new/1, meet/2, hello/4, refuse/3, refuse_release/3, down/3, part/2, alone/1]).
 -export([node_silent/3, node_back/2]).
 -export([send/3, pack/3, is_lost/2, received/2, reload_loss/1]).
@@ -142,10 +140,13 @@ refuse(Reason, Advice, Member, #links{name = Name, noticed = Noticed} = Links) -
         #{} ->
             _ =
                 holt_log:may_say(Name, refusals) andalso
-                    ?LOG_NOTICE(
-                        "holt: instance ~ts cannot sync with ~ts: ~p~s",
-                        [holt_log:instance(Name), holt_log:member(Name, Member), Reason, Advice],
-                        holt_log:meta(Name, #{member => Member, reason => Reason})
+                    holt_log_merge:log(
+                        notice,
+                        Name,
+                        element(2, Member),
+                        "holt: ~ts cannot sync with ~ts: ~s~s",
+                        [holt_log:member(Name, Member), Reason, Advice],
+                        #{member => Member, reason => Reason}
                     ),
             Links#links{noticed = Noticed#{Member => Reason}}
     end.

@@ -3,19 +3,21 @@
 %% @doc What becomes of the members of an instance, for the log and for handlers of events.
 -module(holt_news).
 
--include_lib("kernel/include/logger.hrl").
-
 -export([tell/2, note_change/1, changed_ms/1]).
 
 %% @doc Tell what the native code has to say of a member.
 -spec tell(Name :: atom(), holt_nif:effect()) -> ok.
 tell(Name, {news, repaired, Member, Names, Changes, TookMs}) ->
+    Figures = io_lib:format(" in ~b ms (~b changes)", [TookMs, Changes]),
     _ =
         may_log(repaired, Name, Names) andalso
-            ?LOG_INFO(
-                "holt: instance ~ts: resynchronized the entries of ~ts in ~b ms (~b changes)",
-                [holt_log:instance(Name), holt_log:member(Name, Member), TookMs, Changes],
-                holt_log:meta(Name, #{member => Member})
+            holt_log_merge:log(
+                info,
+                Name,
+                element(2, Member),
+                "holt: ~ts: resynchronized the entries of ~ts~s",
+                [holt_log:member(Name, Member), {either, Figures, ""}],
+                #{member => Member}
             ),
     Measurements = #{count => 1, names => Names, changes => Changes, took_ms => TookMs},
     holt_bell:tell(Name, [holt, member, repaired], Measurements, of_member(Member));
@@ -73,16 +75,23 @@ event(What) -> {[holt, member, absent], #{reason => What}}.
 %% A lost member takes names along that others may miss; the rest is told to who wants to know.
 -spec say(holt_nif:news(), atom(), holt_nif:member(), non_neg_integer()) -> ok.
 say(absent, Name, Member, Names) ->
-    ?LOG_NOTICE(
-        "holt: instance ~ts: ~ts is unreachable from all connected members; ~s",
-        [holt_log:instance(Name), holt_log:member(Name, Member), consequence(Name, Names)],
-        holt_log:meta(Name, #{member => Member})
+    OfAll = "its names are hidden, and its children fail over, subject to the quorum",
+    holt_log_merge:log(
+        notice,
+        Name,
+        element(2, Member),
+        "holt: ~ts: ~ts is unreachable from all connected members; ~s",
+        [holt_log:member(Name, Member), {either, consequence(Name, Names), OfAll}],
+        #{member => Member}
     );
 say(What, Name, Member, _Names) ->
-    ?LOG_INFO(
-        "holt: instance ~ts: ~ts ~s",
-        [holt_log:instance(Name), holt_log:member(Name, Member), words(What)],
-        holt_log:meta(Name, #{member => Member})
+    holt_log_merge:log(
+        info,
+        Name,
+        element(2, Member),
+        "holt: ~ts: ~ts ~s",
+        [holt_log:member(Name, Member), words(What)],
+        #{member => Member}
     ).
 
 -spec consequence(atom(), Names :: non_neg_integer()) -> io_lib:chars().

@@ -14,8 +14,6 @@
 %% the same, a few times.  Those who hear nothing of it hear it in the next hello.
 -module(holt_roll).
 
--include_lib("kernel/include/logger.hrl").
-
 -export([new/3, change/3, told/4, left/3, tick/2, refused/4, renamed/2, follow/2]).
 -export([members/1, present/1, greeting/1, connected/2, note_call_only/1]).
 -export([is_excluded/1, log_exclusion/2]).
@@ -151,14 +149,20 @@ log_exclusion(Roll) ->
 log_exclusion(Level, Name) ->
     case is_excluded(Name) andalso holt_log:may_say(Name, members) of
         true ->
-            ?LOG(
+            holt_log_merge:log(
                 Level,
-                "holt: instance ~ts: node_allow or node_deny excludes this node (~ts); "
+                Name,
+                node(),
+                "holt: ~ts: node_allow or node_deny excludes this node (~ts); "
                 "it has no peers and can start no children. For a node that only calls, "
-                "remove it from the filter and give it the application setting hosting: false, "
-                "or set the option attributes to weight: 0 if it is to keep its vote",
-                [holt_log:instance(Name), node()],
-                holt_log:meta(Name, #{})
+                "remove it from the filter and give it the application setting ~s, "
+                "or set the option attributes to ~s if it is to keep its vote",
+                [
+                    node(),
+                    holt_syntax:hint("{hosting, false}", "hosting: false"),
+                    holt_syntax:hint("#{weight => 0}", "[weight: 0]")
+                ],
+                #{}
             );
         false ->
             ok

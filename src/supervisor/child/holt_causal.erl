@@ -340,11 +340,14 @@ note_heir(Map) ->
 late(Name, Node) ->
     _ =
         holt_log:may_say(Name, members) andalso
-            ?LOG_WARNING(
-                "holt: instance ~ts did not catch up with ~ts in time; "
+            holt_log_merge:log(
+                warning,
+                Name,
+                Node,
+                "holt: ~ts did not catch up with ~ts in time; "
                 "a child or its caller may read stale entries",
-                [holt_log:instance(Name), Node],
-                holt_log:meta(Name, #{node => Node})
+                [Node],
+                #{node => Node}
             ),
     ok.
 

@@ -8,8 +8,6 @@
 %% logs a member that never settles, and checks one that cannot report.
 -module(holt_admission).
 
--include_lib("kernel/include/logger.hrl").
-
 -export([enable/1, arrived/3, pending/1, await_all/2, supervisors/0]).
 %% For spawn
 -export([watch/1]).
@@ -147,12 +145,15 @@ check(#arrival{name = Name, actor = Actor, ticket = Ticket, check = Check} = Arr
     end.
 
 -spec give_up(#arrival{}) -> ok.
-give_up(#arrival{name = Name, member = Member} = Arrival) ->
-    ?LOG_WARNING(
-        "holt: instance ~ts: ~ts did not resolve its duplicate children within ~b ms; "
+give_up(#arrival{name = Name, member = {_, Node} = Member} = Arrival) ->
+    ok = holt_log_merge:log(
+        warning,
+        Name,
+        Node,
+        "holt: ~ts: ~ts did not resolve its duplicate children within ~b ms; "
         "its names are visible again, and may belong to stale copies",
-        [holt_log:instance(Name), holt_log:member(Name, Member), ?LIMIT_MS],
-        holt_log:meta(Name, #{member => Member})
+        [holt_log:member(Name, Member), ?LIMIT_MS],
+        #{member => Member}
     ),
     admit(Arrival, 0).
 

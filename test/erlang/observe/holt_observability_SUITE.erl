@@ -327,6 +327,7 @@ log_is_seen(Config) ->
             Replica = holt_replica:process_name(Reg),
             Replica ! {holt_hello, self(), Reg, <<1, 2, 3>>, []},
             none = gen_server:call(Replica, {last_conflict, key}),
+            ok = holt_log_merge:flush(),
             logger_std_h:filesync(default)
         end),
         {ok, Log} = file:read_file(File),
@@ -424,7 +425,7 @@ routine_member_events_stay_below_notice(_Config) ->
     {ok, _} = holt_crdt:start_link(#{name => Name}),
     Lines = ets:new(lines, [public, duplicate_bag]),
     ok = logger:add_handler(Name, holt_ct_log, #{level => notice, config => Lines}),
-    ok = logger:set_module_level([holt_log, holt_news], notice),
+    ok = logger:set_module_level(holt_log_merge, notice),
     Tell = fun(What) -> ok = holt_news:tell(Name, {news, What, {Name, peer@host}, 0, 0, 0}) end,
     try
         [Tell(What) || _ <- lists:seq(1, 10), What <- [up, repaired]],
@@ -434,11 +435,12 @@ routine_member_events_stay_below_notice(_Config) ->
         Topics = ets:match(holt_log, {{Name, '$1'}, '_', '_'}),
         [true = ets:update_element(holt_log, {Name, Topic}, {2, Ago}) || [Topic] <- Topics],
         Tell(up),
+        ok = holt_log_merge:flush(),
         Own = [L || {line, L} <- ets:tab2list(Lines), string:find(L, "routine_member") =/= nomatch],
         ?assertMatch([_], Own),
         ?assertNotEqual(nomatch, string:find(hd(Own), "is unreachable"))
     after
-        ok = logger:unset_module_level([holt_log, holt_news]),
+        ok = logger:unset_module_level(holt_log_merge),
         ok = logger:remove_handler(Name),
         ok = holt_crdt:stop(Name)
     end.
@@ -681,6 +683,7 @@ log_is_bounded(Config) ->
         ok
     end),
     Lines = holt_ct:call(A, fun() ->
+        ok = holt_log_merge:flush(),
         ok = logger:remove_handler(?MODULE),
         ok = logger:set_primary_config(level, Level),
         #{refused := #{malformed := 500, version := 500}} = holt_cluster:info(Reg),

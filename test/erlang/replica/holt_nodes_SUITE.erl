@@ -506,6 +506,7 @@ default_instance_logs_only_when_used(Config) ->
                 not lists:keymember(Node, 2, lists:flatmap(fun holt_cluster:members/1, Parts))
             end),
             _ = [holt_ct:call(A, sys, get_state, [holt_replica:process_name(P)]) || P <- Parts],
+            ok = holt_ct:call(A, holt_log_merge, flush, []),
             ok = holt_ct:call(A, logger_std_h, filesync, [file]),
             {ok, Log} = file:read_file(File),
             Log

@@ -84,6 +84,7 @@ count_events() ->
     logger:add_primary_filter(?MODULE, {Count, []}).
 
 events() ->
+    ok = holt_log_merge:flush(),
     Counter = persistent_term:get(?MODULE),
     {counters:get(Counter, 1), counters:get(Counter, 2)}.
 
