@@ -6,7 +6,7 @@
 %% what that prints depends on the handler's formatter.
 -module(holt_syntax).
 
--export([term/3, hint/2, exception/3]).
+-export([term/3, hint/2, exception/3, frame/1]).
 
 %% @doc Returns a term on one line, cut short.  Elixir would print the id `[7, 8]' as a charlist.
 %% With `numbers', only a list that reads like a sentence or a path is printed as one.
@@ -44,6 +44,19 @@ exception(Class, Reason, Stack) ->
     catch
         %% A reason may lack the parts that its formatter expects.
         error:_ -> term({Class, Reason, Stack}, 30, numbers)
+    end.
+
+%% @doc Returns an entry of a running process's stack.
+-spec frame(tuple()) -> unicode:chardata().
+frame({Module, Function, Arity, Location} = Frame) ->
+    Exception = 'Elixir.Exception',
+    case {is_elixir(), maps:from_list(Location)} of
+        {true, _} ->
+            Exception:format_stacktrace_entry(Frame);
+        {false, #{file := File, line := Line}} ->
+            io_lib:format("~tw:~tw/~b (~ts, line ~b)", [Module, Function, Arity, File, Line]);
+        {false, _} ->
+            io_lib:format("~tw:~tw/~b", [Module, Function, Arity])
     end.
 
 %% Compiled Elixir code can run for long before it loads the kernel.

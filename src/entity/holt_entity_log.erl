@@ -13,8 +13,6 @@
 %% An overload ends when no request has been refused for so long.
 -define(OVERLOAD_MS, 5000).
 
--define(ALARM_TIMES, "whole milliseconds below 2^62, {at, UnixMs}, {at, DateTime} or cancel").
-
 -spec event(module(), Id :: term(), Event :: atom(), Measurements :: map(), map()) -> ok.
 event(Name, Id, Event, Measurements, Metadata) ->
     Full = Metadata#{id => holt_entity_sandbox:id(Id)},
@@ -113,7 +111,7 @@ context_failed(Name, Module, Function, Why) ->
     _ =
         holt_log:may_say(Name, callbacks) andalso
             ?LOG_WARNING(
-                "holt: entity type ~ts: a request goes on although ~p of the context module ~ts "
+                "holt: entity type ~ts: a request goes on although ~s of the context module ~ts "
                 "has failed: ~ts",
                 [holt_error:name(Name), Function, holt_error:name(Module), explain(Why)],
                 holt_log:meta(Name, #{reason => Why})
@@ -199,11 +197,7 @@ casts_not_stored(Name, Id, Max) ->
 
 -spec store_forgotten(module(), WithDatabase :: module()) -> ok.
 store_forgotten(Name, Other) ->
-    Map =
-        case erlang:module_loaded('Elixir.Kernel') of
-            true -> "Holt.Store.Map";
-            false -> "holt_store_map"
-        end,
+    Map = holt_syntax:hint("holt_store_map", "Holt.Store.Map"),
     ?LOG_WARNING(
         "holt: entity type ~ts keeps its states only in memory, and loses them when all nodes "
         "stop, while ~ts has a database; give it the option store, or put that in the setting "
@@ -216,11 +210,14 @@ store_forgotten(Name, Other) ->
 not_synchronized(#{name := Name}, Reason) ->
     _ =
         holt_log:may_say(Name, members) andalso
-            ?LOG_WARNING(
-                "holt: entity type ~ts has not caught up with the other nodes, and starts no "
-                "entities on this one until it has: ~0tP",
-                [holt_error:name(Name), Reason, 20],
-                holt_log:meta(Name, #{})
+            holt_log_merge:log(
+                warning,
+                Name,
+                node(),
+                "holt: ~ts: this node has not caught up with the other nodes, and starts no "
+                "entities until it has: ~ts",
+                [holt_error:show(Reason, 20)],
+                #{}
             ),
     ok.
 
@@ -289,7 +286,8 @@ explain({newer_version, Stored, Own}) ->
 explain({no_migration, Stored, Own}) ->
     io_lib:format("the state has version ~b and this node ~b; define migrate/2", [Stored, Own]);
 explain({undecodable_state, Why}) ->
-    io_lib:format("the state cannot be decoded (~0p); upgrade holt, or restore the row", [Why]);
+    Shown = holt_error:show(Why, 20),
+    ["the state cannot be decoded (", Shown, "); upgrade holt, or restore the row"];
 explain({state_too_large, Bytes, Max}) ->
     io_lib:format("the new state takes ~b bytes; shrink it or raise state_bytes_max (~b)", [
         Bytes, Max
@@ -302,7 +300,7 @@ explain({crashed, version_changed}) ->
     "its module was reloaded with another version during the callback";
 explain({bad_return, Callback, Value}) ->
     Shown = holt_error:show(Value, 20),
-    io_lib:format("~p returned the invalid value ~ts~s", [Callback, Shown, alarm_hint(Value)]);
+    io_lib:format("~s returned the invalid value ~ts~s", [Callback, Shown, alarm_hint(Value)]);
 explain({no_callback, handle_alarm}) ->
     "it set an alarm; define handle_alarm/1, or handle_alarm/2 for one with a name";
 explain({too_many_alarms, Count, Max}) ->
@@ -345,12 +343,19 @@ explain(Other) ->
 alarm_hint(Result) when tuple_size(Result) > 0 ->
     Last = element(tuple_size(Result), Result),
     case lists:keyfind(alarm, 1, [Last | actions(Last)]) of
-        {alarm, _} -> "; an alarm takes " ?ALARM_TIMES;
-        {alarm, _, _} -> "; an alarm takes a name that is valid as an id, and " ?ALARM_TIMES;
+        {alarm, _} -> "; an alarm takes " ++ alarm_times();
+        {alarm, _, _} -> "; an alarm takes a name that is valid as an id, and " ++ alarm_times();
         _ -> ""
     end;
 alarm_hint(_Result) ->
     "".
+
+-spec alarm_times() -> string().
+alarm_times() ->
+    "whole milliseconds below 2^62, " ++
+        holt_syntax:hint(
+            "{at, UnixMs}, {at, DateTime} or cancel", "{:at, unix_ms}, {:at, datetime} or :cancel"
+        ).
 
 -spec actions(term()) -> list().
 actions(Actions) when length(Actions) >= 0 -> Actions;

@@ -5,6 +5,8 @@
 %% {@link holt_entity_server}.
 -module(holt_entity_loop).
 
+-compile({inline, [continue/2]}).
+
 -export([enter/2]).
 %% For hibernate and sys
 -export([loop/2, system_continue/3, system_terminate/4, system_code_change/4]).

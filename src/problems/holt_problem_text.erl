@@ -49,16 +49,4 @@ entity(Type, Id) ->
 -spec stack(erlang:stacktrace()) -> text().
 stack(Frames) ->
     Own = lists:takewhile(fun(Frame) -> element(1, Frame) =/= holt_entity_callback end, Frames),
-    [["\n    ", frame(Frame)] || Frame <- Own].
-
--spec frame(tuple()) -> text().
-frame({Module, Function, Arity, Location} = Frame) ->
-    Elixir = 'Elixir.Exception',
-    case {erlang:module_loaded('Elixir.Kernel'), maps:from_list(Location)} of
-        {true, _} ->
-            Elixir:format_stacktrace_entry(Frame);
-        {false, #{file := File, line := Line}} ->
-            io_lib:format("~tw:~tw/~b (~ts, line ~b)", [Module, Function, Arity, File, Line]);
-        {false, _} ->
-            io_lib:format("~tw:~tw/~b", [Module, Function, Arity])
-    end.
+    [["\n    ", holt_syntax:frame(Frame)] || Frame <- Own].

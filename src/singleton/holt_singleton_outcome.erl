@@ -149,11 +149,11 @@ handle_info(_Message, Data) ->
 exited(Reason, #data{config = #{id := Id}, outcome = {Restarts, _}} = Data) ->
     case is_final(Reason, Data) of
         true ->
+            Restart = holt_syntax:hint("holt_singleton:restart/1", "Holt.Singleton.restart/1"),
             ?LOG_NOTICE(
                 "holt: singleton ~ts has finished with the reason ~ts, and stays down even after "
-                "a deploy; to run it again, call Holt.Singleton.restart/1 or "
-                "holt_singleton:restart/1",
-                [holt_error:show(Id, 10), holt_error:show(Reason, 30)],
+                "a deploy; to run it again, call ~s",
+                [holt_error:show(Id, 10), holt_error:show(Reason, 30), Restart],
                 holt_log:meta()
             ),
             %% The exit must not count a second time after a restart.

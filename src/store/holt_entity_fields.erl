@@ -15,7 +15,7 @@ explain({too_many_fields, Count}) ->
 explain({bad_name, {type, Type}}) ->
     ["index/1 returned ", type(Type), " that cannot name a field; use ", valid_name()];
 explain({bad_name, Atom}) ->
-    io_lib:format("index/1 returned the field name ~tw; use ~s", [Atom, valid_name()]);
+    ["index/1 returned the field name ", holt_error:show(Atom, 10), "; use ", valid_name()];
 explain({field, Name, duplicate}) ->
     ["index/1 returned the field ", Name, " as an atom and as a string; return it once"];
 explain({field, Name, Problem}) ->

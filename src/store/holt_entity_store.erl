@@ -396,16 +396,19 @@ release(#store{module = Module} = Store) ->
 %% @doc Describes a store's error for the log.
 -spec explain(term()) -> unicode:chardata().
 explain({missing_table, Table}) ->
-    [
-        ["the table ", Table, " does not exist; call Holt.Migration.up/1 in an Ecto migration, or"],
-        " run the SQL of holt_store_postgres:schema/1"
-    ];
+    Fix = holt_syntax:hint(
+        "run the SQL of holt_store_postgres:schema/1",
+        "call Holt.Migration.up/1 in an Ecto migration, "
+        "or run the SQL of Holt.Store.Postgres.schema/1"
+    ),
+    ["the table ", Table, " does not exist; ", Fix];
 explain({table_needs_version_2, Table}) ->
-    [
-        ["the table ", Table, " lacks the columns of version 2, which an index needs; call"],
-        " Holt.Migration.up(version: 2) in an Ecto migration, or run the SQL",
-        " of holt_store_postgres:schema(#{from => 1, version => 2})"
-    ];
+    Fix = holt_syntax:hint(
+        "run the SQL of holt_store_postgres:schema(#{from => 1, version => 2})",
+        "call Holt.Migration.up(version: 2) in an Ecto migration, "
+        "or run the SQL of Holt.Store.Postgres.schema(from: 1, version: 2)"
+    ),
+    ["the table ", Table, " lacks the columns of version 2, which an index needs; ", Fix];
 explain({other_rows, Node}) ->
     [
         ["this node has another database or table than ", atom_to_list(Node), ", which did not"],
@@ -432,7 +435,8 @@ explain({sequence_behind, Table, Reason}) ->
 explain({bad_return, query, Value}) ->
     [
         ["the query function returned ", holt_error:show(Value, 20)],
-        "; return {ok, Rows}, where a row is a list or tuple of integers and binaries"
+        ["; return ", holt_syntax:hint("{ok, Rows}", "{:ok, rows}")],
+        ", where a row is a list or tuple of integers and binaries"
     ];
 explain({rolled_back, Reason}) ->
     ["it has rejected a write with other changes: ", explain(Reason)];

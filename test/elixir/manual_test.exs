@@ -65,7 +65,6 @@ defmodule Holt.ManualTest do
     "cannot listen on",
     "cannot serve HTTP",
     "sent an invalid control message",
-    "cannot connect to",
     "discovery by",
     "move it away to start without it",
     "because of --no-vote",

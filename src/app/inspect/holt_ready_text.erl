@@ -14,6 +14,12 @@ explain(Reasons) ->
 texts([{no_store, _, Why} | _] = Reasons) ->
     Alike = [Reason || {no_store, _, Its} = Reason <- Reasons, Its =:= Why],
     [[users(Alike), holt_entity_store:explain(Why)] | texts(Reasons -- Alike)];
+texts([{not_synchronized, Name, Nodes} | Others]) ->
+    Alike = [Reason || {not_synchronized, _, Its} = Reason <- Others, Its =:= Nodes],
+    [[text({not_synchronized, Name, Nodes}), like(Alike)] | texts(Others -- Alike)];
+texts([{admitting_voter, _} = First | Others]) ->
+    Alike = [Reason || {admitting_voter, _} = Reason <- Others],
+    [[text(First), like(Alike)] | texts(Others -- Alike)];
 texts([Reason | Others]) ->
     [text(Reason) | texts(Others)];
 texts([]) ->
@@ -21,8 +27,11 @@ texts([]) ->
 
 -spec users([holt_cluster:not_ready(), ...]) -> unicode:chardata().
 users([{no_store, Name, _Why} | Others]) ->
-    More = [io_lib:format(" (like ~b more)", [length(Others)]) || Others =/= []],
-    [holt_error:show(Name, 10), More, " cannot use its store: "].
+    [holt_error:show(Name, 10), like(Others), " cannot use its store: "].
+
+-spec like([holt_cluster:not_ready()]) -> unicode:chardata().
+like(Others) ->
+    [io_lib:format(" (like ~b more)", [length(Others)]) || Others =/= []].
 
 -spec text(holt_cluster:not_ready() | term()) -> unicode:chardata().
 text(holt_not_running) ->

@@ -53,7 +53,9 @@ init(Sources) ->
         #{id => M, start => {M, start_link, []}}
      || M <- [holt_packer, holt_telemetry_timer, holt_singleton_sweeper, holt_problems]
     ],
-    Base = [Janitor, Heartbeat, holt_writer_sup:child_spec() | Upkeep ++ Publishers],
+    %% It stops last, and then logs what it holds.
+    Log = #{id => holt_log_merge, start => {holt_log_merge, start_link, []}},
+    Base = [Log, Janitor, Heartbeat, holt_writer_sup:child_spec() | Upkeep ++ Publishers],
     Children = Base ++ Requests ++ Discovery ++ Default,
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.
 

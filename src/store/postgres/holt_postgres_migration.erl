@@ -184,7 +184,7 @@ log_wait(Blockers, Context) ->
 timed_out(Blockers, #{timeout := Ms} = Context) ->
     [
         in_use(Blockers, Context),
-        io_lib:format(", and the migration's timeout of ~w ms is over;", [Ms]),
+        io_lib:format(", and the migration's timeout of ~ts ms is over;", [holt_error:show(Ms, 1)]),
         " run it again later, or raise the option timeout"
     ].
 

@@ -190,9 +190,9 @@ unaware(Name, {Function, Module}, Tag, Verdict) ->
         "a ~ts process started by ~ts does not handle begin_handoff with the handoff_tag ~ts "
         "(~ts). Such processes now stay where they are until this node stops, and then those that "
         "do not answer lose their state. "
-        "Handle the handoff messages, set handoff_tag to the format that they use (holt for "
-        "{holt, begin_handoff}), or set handoff to false",
-    log(warning, Name, Text, [Module, Function, Tag, Verdict]).
+        "Handle the handoff messages, set handoff_tag to the format that they use (~ts for ~ts), "
+        "or set handoff to false",
+    log(warning, Name, Text, [Module, Function, Tag, Verdict, holt, {holt, begin_handoff}]).
 
 %% @doc Logs, once per start function, that its children wait for code.
 -spec cannot_run(Name :: atom(), holt_readiness:function_name()) -> ok.
