@@ -30,7 +30,8 @@ defmodule Auction.MixProject do
       {:phoenix, "~> 1.8"},
       {:phoenix_live_dashboard, "~> 0.8"},
       {:phoenix_live_view, "~> 1.2"},
-      {:postgrex, "~> 0.22"}
+      {:postgrex, "~> 0.22"},
+      {:telemetry_metrics, "~> 1.0"}
     ]
   end
 end

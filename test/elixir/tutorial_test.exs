@@ -154,7 +154,7 @@ defmodule Holt.TutorialTest do
     generated = ~w(
       config/config.exs config/dev.exs config/prod.exs lib/auction/repo.ex lib/auction_web.ex
       lib/auction_web/components/layouts.ex lib/auction_web/controllers/error_html.ex
-      test/support/conn_case.ex test/test_helper.exs
+      lib/auction_web/telemetry.ex test/support/conn_case.ex test/test_helper.exs
     )
 
     files =

@@ -23,6 +23,7 @@ defmodule AuctionWeb.Router do
       pipe_through :browser
 
       live_dashboard "/dashboard",
+        metrics: AuctionWeb.Telemetry,
         additional_pages: [holt: AuctionWeb.HoltPage],
         allow_destructive_actions: true
     end
