@@ -39,9 +39,12 @@ defmodule Holt.Browser do
   def count(browser, css), do: run(browser, "document.querySelectorAll(arguments[0]).length", css)
   def text(browser, css), do: run(browser, "document.querySelector(arguments[0]).textContent", css)
 
-  def click(browser, css) do
+  def click(browser, css), do: request(:post, element(browser, css) <> "/click", %{})
+  def type(browser, css, text), do: request(:post, element(browser, css) <> "/value", %{text: text})
+
+  defp element(browser, css) do
     [id] = Map.values(request(:post, browser <> "/element", %{using: "css selector", value: css}))
-    request(:post, "#{browser}/element/#{id}/click", %{})
+    "#{browser}/element/#{id}"
   end
 
   @doc "Accepts the open dialog, and returns its text."

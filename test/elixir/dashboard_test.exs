@@ -3,7 +3,7 @@ defmodule Holt.DashboardTest do
   @moduledoc "`Holt.Cluster.status/0` and the dashboard's page on real nodes, without Phoenix."
   use ExUnit.Case
 
-  import Lab.Dashboard, only: [alerts: 1, lines: 2, table: 2]
+  import Lab.Dashboard, only: [alerts: 1, follow: 3, lines: 2, table: 2, visit: 2]
 
   alias Holt.Test
   alias Lab.{Dashboard, Mailer, Operator}
@@ -60,6 +60,9 @@ defmodule Holt.DashboardTest do
     assert alerts(page) == []
     refute inspect(page, limit: :infinity) =~ "hunter2"
 
+    reasons = for row <- table(page, "down").rows, do: lines(visit(page, failure: row.id), "reason")
+    assert reasons == [[":leaked"], [~s({:no_database, "<b>"})], ["{:shutdown, :done}"]]
+
     # Looking at a node must not count as a passed check.
     assert %{is_ready: false} = Test.call(a, :holt_ready, :describe, [])
 
@@ -93,11 +96,22 @@ defmodule Holt.DashboardTest do
     page = open(a)
 
     assert [
-             ~s(Lab.Mailer "<i>" | Lab.Mailer 1 | :password | %RuntimeError{message: "(hidden) <>
-               _,
-             ~s(Lab.Mailer "<i>" | Lab.Mailer 2 | {:hello, <<255>>} | %RuntimeError{) <> _,
-             "Lab.Mailer 3 | its alarm | {:alarm, :soon} | %RuntimeError{" <> _
-           ] = lines(page, "stuck")
+             [~s(Lab.Mailer "<i>"), "Lab.Mailer 1", ":password", _, "0", hidden],
+             [~s(Lab.Mailer "<i>"), "Lab.Mailer 2", "{:hello, <<255>>}", _, "0", "%Runtime" <> _],
+             ["Lab.Mailer 3", "its alarm", "{:alarm, :soon}", _, "0", "%RuntimeError{" <> _]
+           ] = Enum.map(lines(page, "stuck"), &String.split(&1, " | "))
+
+    assert hidden == ~s[%RuntimeError{message: "(hidden)"}]
+    failure = follow(page, "stuck", "Details")
+    assert lines(failure, "message") == [":password"]
+    assert hd(lines(failure, "reason")) =~ ~r/\(hidden\)\n.*watched.ex:\d+: Lab.Mailer.handle_cast/
+
+    # A failing cast waits for its receiver even while its sender is passive.
+    :ok = Test.call(a, Mailer, :stop, [1])
+    receiver = Test.call(a, Dashboard, :follow, [page, "stuck", "<i>"])
+    assert hd(lines(receiver, "senders")) =~ ~r/^Lab.Mailer 1 \| \S+ \| 1 \| :password \| [1-9]/
+    assert hd(lines(receiver, "last-failure")) =~ "Lab.Mailer.handle_cast/2"
+    refute inspect(receiver, limit: :infinity) =~ "hunter2"
 
     refute inspect(page, limit: :infinity) =~ "hunter2"
     assert [password, hello, alarm] = stuck(page)
@@ -110,6 +124,9 @@ defmodule Holt.DashboardTest do
     page = Test.call(a, Dashboard, :click, [page, ["retry", "discard"], password])
     assert ~s(Discarded the cast for Lab.Mailer "<i>".) in alerts(page)
     assert stuck(page) == [hello, alarm]
+    ended = Test.call(a, Dashboard, :refresh, [failure])
+    assert table(ended, "absent").title == "Not listed"
+    assert lines(ended, "reason") == lines(failure, "reason")
     assert ["Nothing to discard: " <> _ | _] = alerts(click(a, page, "discard", password))
     page = click(a, page, "discard", alarm)
     assert {hd(alerts(page)), stuck(page)} == {"Discarded the alarm for Lab.Mailer 3.", [hello]}
@@ -124,11 +141,20 @@ defmodule Holt.DashboardTest do
     Lab.await(fn -> match?([~s(Lab.Mailer "<i>" | ) <> _ | _], lines(open(a), "busiest")) end)
 
     # Casts wait on their sender's node while the entity handles the first.
+    Test.call(a, Mailer, :call, [1, :sent])
     pid = Test.call(a, Mailer, :whereis, [1])
     :ok = Test.call(a, :sys, :suspend, [pid])
     for mail <- 1..200, do: :ok = Test.call(b, Mailer, :cast, [1, mail])
     assert hd(lines(open(a), "busiest")) =~ ~r/^Lab.Mailer 1 \| \S* \| \d* \| 200 \| /
+
+    for _ <- 1..3, do: :ok = Test.call(b, Mailer, :call, [5, {:forward, 1, {:password, "hunter2"}}])
+    waiting = ["ordinary casts | #{b} | 200 |  | ", "Lab.Mailer 5 | #{b} | 3 | :password | 0"]
+    Lab.await(fn -> with l <- lines(look_up(a, "1"), "senders"), do: l == waiting || l end)
+    assert Enum.at(lines(look_up(b, "1"), "entity"), 1) =~ "active on #{node(pid)}; "
+    Lab.await(fn -> lines(look_up(a, "5"), "receivers") == ["Lab.Mailer 1 | 3 | :password"] end)
+
     :ok = Test.call(a, :sys, :resume, [pid])
+    Lab.await(fn -> lines(look_up(a, "1"), "senders") == [] end)
     Lab.results(spinner)
   end
 
@@ -136,6 +162,9 @@ defmodule Holt.DashboardTest do
   defp open(node), do: Test.call(node, Dashboard, :open, [node, true])
   defp click(node, page, event, row), do: Test.call(node, Dashboard, :click, [page, event, row])
   defp stuck(page), do: Enum.map(table(page, "stuck").rows, & &1.id)
+
+  defp look_up(node, id),
+    do: Test.call(node, Dashboard, :visit, [open(node), [type: "Lab.Mailer", id: id]])
 
   defp await(node, id, expected) do
     Lab.await(fn -> with lines <- lines(open(node), id), do: lines == expected || lines end, 20_000)

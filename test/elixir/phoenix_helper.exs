@@ -11,6 +11,10 @@ end
 
 Code.eval_string("require Holt.PhoenixTest.Guide; Holt.PhoenixTest.Guide.block(2)")
 
+defmodule MyAppWeb.Telemetry do
+  def metrics, do: [Telemetry.Metrics.counter("holt.entity.call.stop.duration")]
+end
+
 defmodule Holt.PhoenixTest.Router do
   use Phoenix.Router
 

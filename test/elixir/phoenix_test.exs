@@ -50,7 +50,7 @@ defmodule Holt.PhoenixTest do
     Code.require_file("phoenix_helper.exs", __DIR__)
 
     @tag timeout: 180_000, capture_log: true
-    test "a browser shows a stuck cast as text, and a click discards it" do
+    test "a browser shows a stuck cast as text, opens it, looks an entity up and discards it" do
       # Outside the test, Elixir 1.14 reports these as unused if the libraries are missing.
       import Holt.Eventually
       alias Holt.Browser
@@ -68,20 +68,37 @@ defmodule Holt.PhoenixTest do
       assert Browser.text(browser, "body") == "not ready\n"
 
       Browser.visit(browser, address <> "/read_only/holt")
-      eventually(fn -> Browser.count(browser, "#holt-stuck tbody tr") == 2 end, 30_000)
+      eventually(fn -> Browser.count(browser, "#holt-stuck tbody") == 2 end, 30_000)
       assert Browser.count(browser, "#holt button, #holt img, #holt script") == 0
       assert Browser.text(browser, "#holt-stuck") =~ ~s(Lab.Mailer "#{id}")
       assert Browser.text(browser, "#holt-stuck") =~ "</td><script>alert(2)</script>"
       assert Browser.text(browser, "#holt-nodes") =~ "#{node()}"
       refute Browser.text(browser, "#holt") =~ "hunter2"
 
+      shows = fn text -> eventually(fn -> Browser.text(browser, "#holt") =~ text end, 30_000) end
+      Browser.click(browser, "#holt-stuck .holt-details")
+      shows.("Lab.Mailer.handle_cast/2")
+      Browser.click(browser, "#holt-failure a")
+      shows.(~s(the string "#{id}"))
+      shows.("Lab.Mailer.handle_cast/2")
+      assert Browser.count(browser, "#holt img, #holt script") == 0
+      refute Browser.text(browser, "#holt") =~ "hunter2"
+
+      Browser.click(browser, "#modal-close")
+      eventually(fn -> Browser.count(browser, "#holt-view") == 0 end, 30_000)
+      Browser.type(browser, "#holt-lookup [name=entity_id]", "2\n")
+      shows.("the integer 2")
+      shows.("has a stored state")
+      assert Browser.text(browser, "#holt-receivers") =~ "Lab.Mailer 3"
+
       Browser.visit(browser, address <> "/dashboard/holt")
+      assert Browser.count(browser, "#menu-bar a[href='/dashboard/metrics']") == 1
       eventually(fn -> Browser.count(browser, "#holt-stuck button") == 4 end, 30_000)
       Browser.click(browser, "#holt-stuck [phx-click=retry]")
       eventually(fn -> Browser.text(browser, "#holt-alerts") =~ "Retrying the cast" end, 30_000)
       Browser.click(browser, "#holt-stuck [phx-click=discard]")
       assert Browser.accept_dialog(browser) =~ ~s(Discard the cast for Lab.Mailer "#{id}"?)
-      eventually(fn -> Browser.count(browser, "#holt-stuck tbody tr") == 1 end, 30_000)
+      eventually(fn -> Browser.count(browser, "#holt-stuck tbody") == 1 end, 30_000)
       assert [%{receiver: {Lab.Mailer, 3}}] = Lab.Mailer.stuck()
     end
   end

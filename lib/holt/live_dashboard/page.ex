@@ -4,7 +4,11 @@ defmodule Holt.LiveDashboard.Page do
   # The state of an open dashboard page. Each read and each repair is a job in a process of its
   # own, so the page never waits, and keeps its last data while a node is slow.
 
+  alias Holt.LiveDashboard.Id
+
   @stuck_max 100
+  # The most alarms and receivers of an entity, and the most senders on each node.
+  @lookup_max 20
   @busiest_max 10
   # The jobs have shorter limits of their own. This one is for a selected node that hangs.
   @job_ms 20_000
@@ -14,15 +18,31 @@ defmodule Holt.LiveDashboard.Page do
   @notice_ms 10_000
   @notices_max 3
 
-  defstruct [:node, :may_repair?, :measure_at, notices: [], results: %{}, read_at: %{}, jobs: %{}]
+  defstruct [
+    :node,
+    :may_repair?,
+    :measure_at,
+    :view,
+    :failure,
+    notices: [],
+    results: %{},
+    read_at: %{},
+    jobs: %{}
+  ]
 
   @type action :: :retry | :discard
-  @type job :: :status | :stuck | :busiest | {action(), row :: String.t()}
+  @type job :: :status | :stuck | :busiest | :entity | :stored | {action(), row :: String.t()}
   @type result :: {:ok, term()} | {:error, term()}
   @type notice :: {action(), :holt_entity.stuck() | nil, result()}
+  @type view :: {:failure, row :: String.t()} | {:entity, type :: String.t(), id :: String.t()}
+  @type failure ::
+          {:stuck, :holt_entity.stuck()}
+          | {:down, :holt_cluster.instance_status(), :holt_cluster.down()}
   @type t :: %__MODULE__{
           node: node(),
           may_repair?: boolean(),
+          view: view() | nil,
+          failure: failure() | nil,
           notices: [{notice(), until_ms :: integer()}],
           measure_at: integer(),
           results: %{job() => result()},
@@ -45,8 +65,84 @@ defmodule Holt.LiveDashboard.Page do
 
   @doc "Returns what the browser calls a stuck cast, which then need not send a term back."
   @spec row(:holt_entity.stuck()) :: String.t()
-  def row(%{ref: ref}),
-    do: "holt-" <> Base.encode16(:erlang.md5(:erlang.term_to_binary(ref, [:deterministic])))
+  def row(%{ref: ref}), do: digest(ref)
+
+  @spec row(:holt_cluster.instance_status(), :holt_cluster.down()) :: String.t()
+  def row(instance, child), do: digest({instance.name, child.id})
+
+  @spec digest(term()) :: String.t()
+  defp digest(term),
+    do: "holt-" <> Base.encode16(:erlang.md5(:erlang.term_to_binary(term, [:deterministic])))
+
+  @doc "Opens the view that the query of the page's address names, or closes it."
+  @spec handle_params(t(), map()) :: t()
+  def handle_params(page, params) do
+    # A read that is under way is of the entity from before.
+    jobs = Map.drop(page.jobs, [:entity, :stored])
+    results = Map.drop(page.results, [:entity, :stored])
+    page = %{page | view: view(params), failure: nil, jobs: jobs, results: results}
+    page |> keep_failure() |> look_up()
+  end
+
+  @spec view(map()) :: view() | nil
+  defp view(%{"failure" => row}) when is_binary(row), do: {:failure, row}
+
+  defp view(%{"type" => type, "id" => id}) when is_binary(type) and is_binary(id),
+    do: {:entity, type, id}
+
+  defp view(_params), do: nil
+
+  @doc "Returns the failure that is open, if the last read has listed it."
+  @spec failure(t()) :: failure() | nil
+  def failure(%{view: {:failure, id}, results: %{status: {:ok, status}}} = page) do
+    stuck = for {_type, stuck} <- stuck(page), row(stuck) == id, do: {:stuck, stuck}
+
+    down =
+      for instance <- status.instances,
+          child <- instance.down,
+          row(instance, child) == id,
+          do: {:down, instance, child}
+
+    List.first(stuck ++ down)
+  end
+
+  def failure(_page), do: nil
+
+  # A child in a crash loop is up at times, and its stack trace must not vanish while it is read.
+  @spec keep_failure(t()) :: t()
+  defp keep_failure(page), do: %{page | failure: failure(page) || page.failure}
+
+  @spec types(t()) :: [module()]
+  def types(%{results: %{status: {:ok, status}}}),
+    do: for(%{kind: :entity, name: type} <- status.instances, do: type)
+
+  def types(_page), do: []
+
+  @doc "Returns the entity that is being looked up."
+  @spec entity(t()) :: {:ok, {module(), term()}} | {:error, String.t()}
+  def entity(%{view: {:entity, name, text}} = page) do
+    case Enum.find(types(page), &(inspect(&1) == name)) do
+      nil -> {:error, "#{page.node} has no entity type #{inspect(name)}. Select another node."}
+      type -> with {:ok, id} <- Id.parse(text), do: {:ok, {type, id}}
+    end
+  end
+
+  @spec look_up(t()) :: t()
+  defp look_up(%{view: {:entity, _, _}, results: %{status: {:ok, status}}} = page) do
+    case entity(page) do
+      {:ok, entity} ->
+        arguments = [for(%{state: :up, node: node} <- status.nodes, do: node), entity, @lookup_max]
+
+        page
+        |> start(:entity, fn -> call(page, :holt_dashboard, :entity, arguments) end)
+        |> start(:stored, fn -> call(page, :holt_dashboard, :stored, arguments) end)
+
+      {:error, _message} ->
+        page
+    end
+  end
+
+  defp look_up(page), do: page
 
   @spec handle_event(t(), String.t(), map()) :: t()
   def handle_event(%{may_repair?: true} = page, "retry", %{"row" => row}),
@@ -95,7 +191,7 @@ defmodule Holt.LiveDashboard.Page do
 
   @spec finish(t(), job(), term(), elapsed_ms :: non_neg_integer()) :: t()
   defp finish(page, :status, {:ok, _} = result, _ms),
-    do: page |> put(:status, result) |> read_stuck() |> measure()
+    do: page |> put(:status, result) |> read_stuck() |> measure() |> look_up()
 
   defp finish(page, :busiest, result, ms),
     do: put(%{page | measure_at: now() + @rest_factor * ms}, :busiest, result)
@@ -109,7 +205,7 @@ defmodule Holt.LiveDashboard.Page do
   @spec put(t(), job(), result()) :: t()
   defp put(page, job, result) do
     read_at = Map.put(page.read_at, job, DateTime.utc_now())
-    %{page | results: Map.put(page.results, job, result), read_at: read_at}
+    keep_failure(%{page | results: Map.put(page.results, job, result), read_at: read_at})
   end
 
   @spec read_stuck(t()) :: t()

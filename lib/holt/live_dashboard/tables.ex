@@ -3,27 +3,18 @@ defmodule Holt.LiveDashboard.Tables do
   @moduledoc false
   # Turns the state of a dashboard page into plain texts with CSS classes, for its template.
 
-  alias Holt.LiveDashboard.Page
+  import Holt.LiveDashboard.Parts
 
-  # The most characters of an id or name, and of a message or error.
-  @id_max 80
-  @term_max 240
+  alias Holt.LiveDashboard.{Failure, Lookup, Page, Parts, Problems}
 
   @kinds [:entity, :singleton, :leased_singleton, :supervisor, :names, :registry, :groups, :map]
   # The work of a node that is lost for longer has failed over, so the page lacks nothing.
   @lost_alert_ms 300_000
   @missing [:no_answer, :suspect, :lost, :indirect, :never_seen]
 
-  @type part :: %{text: String.t(), class: String.t() | nil}
-  @type row :: %{id: String.t() | nil, cells: [[part()]], buttons: [map()]}
-  @type table :: %{
-          id: String.t(),
-          title: String.t(),
-          time: String.t() | nil,
-          columns: [String.t()],
-          rows: [row()],
-          notes: [String.t()]
-        }
+  @type part :: Parts.part()
+  @type row :: Parts.row()
+  @type table :: Parts.table()
 
   @spec alerts(Page.t()) :: [part()]
   def alerts(page) do
@@ -38,7 +29,7 @@ defmodule Holt.LiveDashboard.Tables do
     do: [alert("#{node} does not run holt 0.6 or later. Select another node.", "warning")]
 
   defp trouble({:error, reason}, node),
-    do: [alert("No answer from #{node}: #{show(reason, @term_max)}", "danger")]
+    do: [alert("No answer from #{node}: #{show(reason)}", "danger")]
 
   defp trouble({:ok, status}, _node) do
     missing =
@@ -71,7 +62,7 @@ defmodule Holt.LiveDashboard.Tables do
     do: alert("Nothing to #{action}: #{subject(stuck)} is no longer stuck.", "info")
 
   defp notice({action, stuck, {_, reason}}) do
-    why = show(reason, @term_max)
+    why = show(reason)
     alert("The #{action} of #{subject(stuck)} was not confirmed: #{why}", "danger")
   end
 
@@ -80,6 +71,22 @@ defmodule Holt.LiveDashboard.Tables do
 
   defp subject(stuck),
     do: "the #{stuck.kind} for #{Enum.map_join(entity(stuck.receiver), & &1.text)}"
+
+  @doc "Returns the tables above the field for a lookup."
+  @spec problems(Page.t()) :: [table()]
+  def problems(%{results: %{status: {:ok, status}}} = page),
+    do: [as_of(Problems.all(status), page.read_at.status)]
+
+  def problems(_page), do: []
+
+  @doc "Returns the tables of the failure or the entity that is open."
+  @spec view(Page.t()) :: [table()]
+  def view(%{view: {:failure, _row}} = page), do: Failure.tables(page)
+
+  def view(%{view: {:entity, _type, _id}, results: %{status: {:ok, status}}} = page),
+    do: Lookup.tables(page, status)
+
+  def view(_page), do: []
 
   @spec tables(Page.t()) :: [table()]
   def tables(%{results: %{status: {:ok, status}}} = page) do
@@ -91,10 +98,7 @@ defmodule Holt.LiveDashboard.Tables do
       busiest: busiest(page)
     ]
 
-    for {job, table} <- tables do
-      time = page.read_at[job]
-      %{table | time: time && "as of #{Calendar.strftime(time, "%X")} UTC"}
-    end
+    for {job, table} <- tables, do: as_of(table, page.read_at[job])
   end
 
   def tables(_page), do: []
@@ -137,7 +141,7 @@ defmodule Holt.LiveDashboard.Tables do
 
     # Attempts change all the time, and a row must not move away from under the pointer.
     rows = for {_type, stuck} <- Enum.sort_by(found, &elem(&1, 1).ref), do: stuck_row(stuck, page)
-    columns = ["To", "From", "Message", "Last error", "Attempts", "Waiting"]
+    columns = ["To", "From", "Message", "Attempts", "Waiting"]
     columns = if page.may_repair?, do: columns ++ [""], else: columns
 
     limit =
@@ -157,14 +161,17 @@ defmodule Holt.LiveDashboard.Tables do
     cells = [
       entity(stuck.receiver),
       from,
-      code(show(stuck.message, @term_max)),
-      code(error(stuck.last_error)),
+      code(show(stuck.message)),
       text("#{stuck.attempts}, next at #{next}", "text-nowrap"),
       text(stuck.waiting)
     ]
 
-    %{id: id, cells: cells, buttons: if(page.may_repair?, do: buttons(stuck, page), else: [])}
+    below = code(error(stuck.last_error)) ++ details(id)
+    %{row(cells, below) | id: id, buttons: if(page.may_repair?, do: buttons(stuck, page), else: [])}
   end
+
+  @spec details(row :: String.t()) :: [part()]
+  defp details(id), do: link(text("Details", "holt-details ml-2"), failure: id)
 
   @spec buttons(:holt_entity.stuck(), Page.t()) :: [map()]
   defp buttons(stuck, page) do
@@ -183,11 +190,7 @@ defmodule Holt.LiveDashboard.Tables do
 
   @spec error(term()) :: String.t()
   defp error({:crashed, reason}), do: to_string(:holt_overview_text.reason(reason))
-  defp error(failure), do: show(failure, @term_max)
-
-  @spec entity({module(), term()}) :: [part()]
-  defp entity({type, id}),
-    do: text([show(type, @id_max), " "], "text-monospace") ++ code(show(id, @id_max))
+  defp error(failure), do: show(failure)
 
   ## Children that are down
 
@@ -196,8 +199,9 @@ defmodule Holt.LiveDashboard.Tables do
     rows =
       for instance <- status.instances, child <- instance.down do
         node = if child.node == :undefined, do: "", else: child.node
-        why = :holt_overview_text.why(child)
-        row([code(name(instance)), code(:holt_overview_text.label(child)), text(node), text(why)])
+        id = Page.row(instance, child)
+        cells = [code(name(instance)), code(:holt_overview_text.label(child)), text(node)]
+        %{row(cells, code(:holt_overview_text.why(child)) ++ details(id)) | id: id}
       end
 
     more =
@@ -207,7 +211,7 @@ defmodule Holt.LiveDashboard.Tables do
           do: "#{name(instance)} has #{count} more."
 
     notes = if rows == [], do: ["None."], else: more
-    table("down", "Children that are down", ["Instance", "Child", "Node", "Why"], rows, notes)
+    table("down", "Children that are down", ["Instance", "Child", "Node"], rows, notes)
   end
 
   ## Instances
@@ -229,10 +233,6 @@ defmodule Holt.LiveDashboard.Tables do
   @spec unused?(:holt_cluster.instance_status()) :: boolean()
   defp unused?(instance),
     do: instance.name == :holt_default and Enum.sum(Map.values(instance.counts)) == 0
-
-  @spec name(:holt_cluster.instance_status()) :: String.t()
-  defp name(%{name: :holt_default}), do: "Holt"
-  defp name(%{name: name}), do: show(name, @id_max)
 
   @spec summary(:holt_cluster.instance_status()) :: [part()]
   defp summary(instance) do
@@ -279,30 +279,11 @@ defmodule Holt.LiveDashboard.Tables do
 
   @spec found(Page.result() | nil, String.t()) :: {list(), notes :: [String.t()]}
   defp found(nil, _what), do: {[], ["Asking the nodes..."]}
-  defp found({:error, reason}, _what), do: {[], ["No answer: #{show(reason, @term_max)}"]}
+  defp found({:error, reason}, _what), do: {[], ["No answer: #{show(reason)}"]}
   defp found({:ok, {[], []}}, _what), do: {[], ["None."]}
   defp found({:ok, {found, []}}, _what), do: {found, []}
   defp found({:ok, {found, missing}}, what), do: {found, [without(missing, what)]}
 
-  @spec table(String.t(), String.t(), [String.t()], [row()], [String.t()]) :: table()
-  defp table(id, title, columns, rows, notes),
-    do: %{id: "holt-" <> id, title: title, time: nil, columns: columns, rows: rows, notes: notes}
-
-  @spec row([[part()]]) :: row()
-  defp row(cells), do: %{id: nil, cells: cells, buttons: []}
-
   @spec alert(String.t(), String.t()) :: part()
   defp alert(words, style), do: part(words, "alert alert-#{style}")
-
-  @spec code(IO.chardata()) :: [part()]
-  defp code(words), do: text(words, "text-monospace text-break")
-
-  @spec text(IO.chardata() | atom() | integer(), String.t() | nil) :: [part()]
-  defp text(words, class \\ nil), do: [part(words, class)]
-
-  @spec part(IO.chardata() | atom() | integer(), String.t() | nil) :: part()
-  defp part(words, class), do: %{text: to_string(words), class: class}
-
-  @spec show(term(), pos_integer()) :: String.t()
-  defp show(term, max), do: to_string(:holt_overview_text.show(term, max))
 end

@@ -5,7 +5,7 @@
 -module(holt_dashboard).
 
 %% For the node of the dashboard
--export([stuck/2, busiest/2]).
+-export([stuck/2, busiest/2, entity/3, stored/3]).
 
 %% These nodes have just answered, so only a node with very many entities needs this long.
 -define(ASK_MS, 15000).
@@ -58,6 +58,35 @@ queued_casts(Nodes, Count) ->
     Answers = holt_remote:multicall(Calls, ?ASK_MS),
     Add = fun({Entity, Casts}, Sums) -> Sums#{Entity => maps:get(Entity, Sums, 0) + Casts} end,
     lists:foldl(Add, #{}, lists:append([Queues || {ok, Queues} <- Answers])).
+
+%% @doc Returns what these nodes know of an entity, and leaves out those that do not answer.
+-spec entity([node()], entity(), Limit :: pos_integer()) ->
+    #{registered_on := node() | none, nodes := #{node() => holt_entity_facts:local()}}.
+entity(Nodes, {Type, Id} = Entity, Limit) ->
+    Answers = holt_remote:multicall(Nodes, holt_entity_facts, local, [Entity, Limit], ?ASK_MS),
+    Facts = maps:from_list([{Node, Local} || {Node, {ok, Local}} <- Answers]),
+    case holt_nif:whereis(Type, Id) of
+        Pid when is_pid(Pid) -> #{registered_on => node(Pid), nodes => Facts};
+        _ -> #{registered_on => none, nodes => Facts}
+    end.
+
+%% @doc Has one of these nodes read an entity's row.  This one may only call, or lack its store.
+-spec stored([node()], entity(), Limit :: pos_integer()) -> holt_entity_facts:stored().
+stored(Nodes, {Type, _Id} = Entity, Limit) ->
+    #{supervisor := Sup} = holt_entity_config:current(Type),
+    read([Host || Host <- holt_entity_remote:hosts(Sup), lists:member(Host, Nodes)], Entity, Limit).
+
+-spec read([node()], entity(), Limit :: pos_integer()) -> holt_entity_facts:stored().
+read([], _Entity, _Limit) ->
+    {error, no_hosting_node};
+read([Node | Others], Entity, Limit) ->
+    case holt_remote:multicall([Node], holt_entity_facts, stored, [Entity, Limit], ?ASK_MS) of
+        [{_, {ok, Stored}}] -> Stored;
+        [{_, {error, timeout}}] -> {error, {store_error, timeout}};
+        [{_, {error, _OlderOrStopped}}] when Others =/= [] -> read(Others, Entity, Limit);
+        [{_, {error, {failed, {exception, undef, _}}}}] -> {error, {older_members, [Node]}};
+        [{_, {error, _Stopped}}] -> {error, no_hosting_node}
+    end.
 
 -spec ask(members(), [{node(), module(), atom(), [term()]}]) ->
     {[{module(), map()}], Missing :: [node()]}.

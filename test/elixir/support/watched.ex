@@ -42,6 +42,15 @@ defmodule Lab.Dashboard do
   def click(page, events, row),
     do: settle(Enum.reduce(List.wrap(events), page, &Page.handle_event(&2, &1, %{"row" => row})))
 
+  def visit(page, query),
+    do: page |> Page.handle_params(Map.new(query, fn {k, v} -> {"#{k}", v} end)) |> settle()
+
+  @doc "Follows the first link of a table that has this text in it."
+  def follow(page, id, text) do
+    parts = List.flatten(for row <- table(page, id).rows, do: [row.cells, row.below])
+    visit(page, Enum.find(parts, &(&1.link && &1.text =~ text)).link)
+  end
+
   def settle(%{jobs: jobs} = page) when jobs == %{}, do: page
 
   def settle(page) do
@@ -51,14 +60,17 @@ defmodule Lab.Dashboard do
   end
 
   def alerts(page), do: Enum.map(Tables.alerts(page), & &1.text)
-  def table(page, id), do: Enum.find(Tables.tables(page), &(&1.id == "holt-" <> id))
+
+  def table(page, id) do
+    tables = Tables.problems(page) ++ Tables.tables(page) ++ Tables.view(page)
+    Enum.find(tables, &(&1.id == "holt-" <> id))
+  end
 
   @doc "Returns the rows of a table, with a bar between two cells."
   def lines(page, id) do
-    for row <- table(page, id).rows,
-        do:
-          Enum.map_join(row.cells, " | ", fn cell ->
-            Enum.map_join(cell, " ", &String.trim(&1.text))
-          end)
+    for row <- table(page, id).rows do
+      cells = if row.below == [], do: row.cells, else: row.cells ++ [[hd(row.below)]]
+      Enum.map_join(cells, " | ", fn cell -> Enum.map_join(cell, " ", &String.trim(&1.text)) end)
+    end
   end
 end
