@@ -40,7 +40,7 @@ defmodule Holt.LiveDashboard.Tables do
 
     case missing do
       [] -> []
-      nodes -> [alert(without(nodes, "stuck casts, exit reasons and busy entities"), "danger")]
+      nodes -> [alert(without(nodes, "problems, failures and busy entities"), "danger")]
     end
   end
 
