@@ -4,7 +4,7 @@
 %% The process that has a queue enters only the head of that queue.
 -module(holt_oldest).
 
--export([new_table/0, replace/2, all/0]).
+-export([new_table/0, replace/2, all/0, holders/2]).
 
 -export_type([group/0, head/0]).
 
@@ -29,6 +29,12 @@ replace(Old, New) ->
         %% The application is stopped.
         error:badarg -> none
     end.
+
+%% @doc Returns the processes that have a queue for an entity.  It reads the whole group.
+-spec holders(group(), Id :: term()) -> [pid()].
+holders(Group, Id) ->
+    Head = {{{Group, '_', '$1'}, '$2'}},
+    lists:usort(ets:select(?MODULE, [{Head, [{'=:=', '$1', {const, Id}}], ['$2']}])).
 
 %% @doc Returns the oldest head of each group.
 -spec all() -> [head()].

@@ -9,6 +9,8 @@
 -export([address/4, await/4, audit/1]).
 %% For the sandbox
 -export([await/3, await_unsaved/3]).
+%% For the dashboard
+-export([waiting_for/1]).
 %% For spawn
 -export([deliver/1, ask_senders/2]).
 
@@ -156,6 +158,27 @@ current_address({Type, Id}, Kind) ->
     {holt_entity_config:renamed(Type, Kind), Id}.
 
 %%--------------------------------------------------------------------
+%% For the dashboard
+
+%% @doc Returns the casts that this node's couriers hold for an entity.  A courier takes no message
+%% while its receiver hangs, so this reads its dictionary, and the parcels in its mailbox.
+-spec waiting_for(address()) -> [{Sender :: address(), Count :: pos_integer(), First :: binary()}].
+waiting_for({Type, Id}) ->
+    [
+        {Sender, Count + casts_in_mailbox(Pid), First}
+     || Pid <- holt_oldest:holders({cast, Type}, Id),
+        {dictionary, Dictionary} <- [process_info(Pid, dictionary)],
+        {?MODULE, {Sender, {Count, First}}} <- Dictionary
+    ].
+
+-spec casts_in_mailbox(Courier :: pid()) -> non_neg_integer().
+casts_in_mailbox(Pid) ->
+    case process_info(Pid, messages) of
+        {_, Inbox} -> lists:sum([length(C) || {?MODULE, {parcel, #{casts := C}, _}} <- Inbox]);
+        undefined -> 0
+    end.
+
+%%--------------------------------------------------------------------
 %% A courier
 
 %% @private
@@ -213,6 +236,7 @@ is_move(Reason) ->
 -spec step(holt_entity_courier:event(), #data{}) -> #data{}.
 step(Event, #data{courier = Courier} = Data) ->
     {Next, Effects} = holt_entity_courier:step(Event, holt_deadline:new(0), Courier),
+    _ = put(?MODULE, {Data#data.sender, holt_entity_courier:queued(Next)}),
     lists:foldl(fun execute/2, Data#data{courier = Next}, Effects).
 
 -spec execute(holt_entity_courier:effect(), #data{}) -> #data{}.

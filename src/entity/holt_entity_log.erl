@@ -22,8 +22,10 @@ event(Name, Id, Event, Measurements, Metadata) ->
 notice(#{name := Name}, Id, {passivated, Reason}) ->
     event(Name, Id, passivate, #{count => 1}, #{reason => Reason});
 notice(#{name := Name}, Id, {after_save_failed, Why}) ->
+    ok = holt_entity_failures:note(Name, Id, Why),
     after_save_failed(Name, Id, Why);
 notice(#{name := Name}, Id, {alarm_survived, Key, Why, Ms}) ->
+    ok = holt_entity_failures:note(Name, Id, Why),
     alarm_survived(Name, Id, Key, Why, Ms);
 notice(#{name := Name}, Id, {discarded, What}) ->
     discarded(Name, Id, What);
@@ -43,6 +45,7 @@ failed(Name, Id, Why) when Why =:= fenced; Why =:= {outcome_unknown, fenced} ->
             ),
     ok;
 failed(Name, Id, Why) ->
+    ok = holt_entity_failures:note(Name, Id, Why),
     #{store := Store, sandbox := IsSandbox} = holt_entity_config:find(Name),
     case not IsSandbox andalso holt_store_outage:explains(Store, Why) of
         {true, Reason} -> holt_store_outage:failed(Store, entity, Reason);

@@ -36,6 +36,7 @@ init(Sources) ->
     ok = holt_gate:new_tables(),
     ok = holt_causal:new_table(),
     ok = holt_marks:new_table(),
+    ok = holt_entity_failures:new_table(),
     ok = holt_entity_stuck:new_table(),
     ok = holt_sandbox_work:new_table(),
     ok = holt_heartbeat:new_table(),

@@ -7,7 +7,7 @@
 %% has exited delivers what it can, and leaves the rest to the entity's successor.
 -module(holt_entity_courier).
 
--export([new/3, step/3, wait_ms/2]).
+-export([new/3, step/3, wait_ms/2, queued/1]).
 
 -export_type([courier/0, order/0, event/0, effect/0, report/0, condition/0, failure/0]).
 
@@ -96,6 +96,14 @@ wait_ms(Now, #courier{mode = Mode, casts = Casts, until_ms = Until}) ->
         {ready, false} -> 0;
         _ when Mode =:= ready; Mode =:= paused -> max(0, Until - Now);
         _ -> infinity
+    end.
+
+%% @doc Returns the number of casts that are not known to be applied, and the first of them.
+-spec queued(courier()) -> {Count :: pos_integer(), First :: binary()} | none.
+queued(#courier{casts = Casts}) ->
+    case {queue:peek(Casts), queue:peek_r(Casts)} of
+        {{value, {First, Cast}}, {value, {Last, _}}} -> {Last - First + 1, Cast};
+        {empty, empty} -> none
     end.
 
 -spec step(event(), NowMs :: integer(), courier()) -> step().
