@@ -44,6 +44,9 @@ failed(Name, Id, Why) when Why =:= fenced; Why =:= {outcome_unknown, fenced} ->
                 meta(Name, Id, #{})
             ),
     ok;
+failed(Name, Id, Why) when Why =:= overloaded; Why =:= {outcome_unknown, overloaded} ->
+    ok = holt_entity_failures:note(Name, Id, Why),
+    note_overload(Name, Id);
 failed(Name, Id, Why) ->
     ok = holt_entity_failures:note(Name, Id, Why),
     #{store := Store, sandbox := IsSandbox} = holt_entity_config:find(Name),
@@ -125,6 +128,10 @@ context_failed(Name, Module, Function, Why) ->
 overloaded(Name, Id) ->
     ok = holt_entity_metrics:add(Name, entity_refusals, 1),
     ok = event(Name, Id, overload, #{count => 1}, #{}),
+    note_overload(Name, Id).
+
+-spec note_overload(module(), Id :: term()) -> ok.
+note_overload(Name, Id) ->
     case is_in_outage(Name) of
         true -> ok;
         false -> holt_conditions:note({overloaded, Name}, Id, ?OVERLOAD_MS)
