@@ -114,10 +114,7 @@ handle_info(Message, Data) ->
 -spec look([holt_conditions:condition()], #data{}) -> #data{}.
 look(Conditions, #data{ledger = Before} = Data) ->
     UnixMs = os:system_time(millisecond),
-    Findings = [
-        maps:merge(#{since => UnixMs}, Finding#{message := holt_problem_text:binary(Message)})
-     || #{message := Message} = Finding <- findings(Conditions, UnixMs)
-    ],
+    Findings = findings(Conditions, UnixMs),
     {Lines, Ledger} = holt_problem_ledger:step(Findings, {holt_deadline:now_ms(), UnixMs}, Before),
     Open = holt_problem_ledger:open(Ledger),
     lists:foreach(fun log/1, Lines),
@@ -126,8 +123,28 @@ look(Conditions, #data{ledger = Before} = Data) ->
 
 -spec findings([holt_conditions:condition()], UnixMs :: integer()) -> [finding()].
 findings(Conditions, Now) ->
-    holt_store_problems:find(Conditions) ++ holt_child_problems:find(Conditions) ++
-        holt_entity_problems:find(Conditions, Now) ++ holt_clock_offsets:find().
+    Finders = [
+        fun() -> holt_store_problems:find(Conditions) end,
+        fun() -> holt_child_problems:find(Conditions) end,
+        fun() -> holt_entity_problems:find(Conditions, Now) end,
+        fun holt_clock_offsets:find/0
+    ],
+    lists:flatmap(fun(Find) -> find(Find, Now) end, Finders).
+
+%% A message is made from the terms of users and drivers.  A crash at each look would stop holt.
+-spec find(fun(() -> [finding()]), UnixMs :: integer()) -> [finding()].
+find(Find, Now) ->
+    try
+        [
+            maps:merge(#{since => Now}, Finding#{message := holt_problem_text:binary(Message)})
+         || #{message := Message} = Finding <- Find()
+        ]
+    catch
+        Class:Reason:Stack ->
+            Text = holt_syntax:exception(Class, Reason, Stack),
+            ?LOG_ERROR("holt: cannot describe a problem: ~ts", [Text], holt_log:meta()),
+            []
+    end.
 
 %% The calls that only a peer's outage has failed must not count for a later one of this node.
 -spec forget_calls([holt_conditions:condition()], Open :: [finding()], #data{}) -> #data{}.
