@@ -2,19 +2,20 @@
 #
 # Alert rules for the metrics of Holt.Metrics.text/0. List this file under rule_files. They assume
 # one job for each cluster. An entity type's option warn_after_ms sets what is hung or late.
+# Late work raises no alert of its own while the store is down.
 groups:
   - name: holt
     rules:
       - alert: HoltStoreDown
         expr: >-
-          min by (job, instance) (holt_store_up) == 0
-          and on (job, instance) holt_problems{kind="store_down"}
+          holt_problems{kind="store_down"}
+          and on (job, instance) min_over_time(holt_store_up[5m]) == 0
         for: 30s
         labels:
           severity: critical
         annotations:
           summary: >-
-            {{ $labels.instance }} cannot write to its database
+            {{ $labels.member_node }} cannot write to its database
           runbook: docs/guides/troubleshooting.md#store-down
 
       - alert: HoltStoreCheckFailed
@@ -25,7 +26,7 @@ groups:
           severity: critical
         annotations:
           summary: >-
-            {{ $labels.instance }} has the wrong database, or lacks a migration or a policy
+            {{ $labels.member_node }} has the wrong database, or lacks a migration or a policy
           runbook: docs/guides/troubleshooting.md#store-check-failed
 
       - alert: HoltNoQuorum
@@ -60,24 +61,25 @@ groups:
           severity: warning
         annotations:
           summary: >-
-            Children of {{ $labels.name }} keep crashing or cannot start
+            Children of {{ $labels.name }} keep crashing or cannot start; {{ $value }} are down
           runbook: docs/guides/troubleshooting.md#children-down
 
       - alert: HoltOverloaded
         expr: >-
-          max by (job, name) (holt_problems{kind="overloaded"}) > 0
+          holt_problems{kind="overloaded"} > 0
         for: 1m
         labels:
           severity: warning
         annotations:
           summary: >-
-            {{ $labels.name }} refuses requests
+            Entities on {{ $labels.member_node }} refuse requests
           runbook: docs/guides/troubleshooting.md#overloaded
 
       - alert: HoltAlarmsLate
         expr: >-
           max by (job, name) (holt_entity_alarm_lateness_ms) / 1000
           and on (job, name) holt_problems{kind="alarms_late"}
+          unless on (job) ALERTS{alertname="HoltStoreDown"}
         for: 1m
         labels:
           severity: warning
@@ -90,6 +92,7 @@ groups:
         expr: >-
           max by (job, name) (holt_entity_cast_age_ms) / 1000
           and on (job, name) holt_problems{kind="casts_late"}
+          unless on (job) ALERTS{alertname="HoltStoreDown"}
         for: 1m
         labels:
           severity: warning

@@ -12,6 +12,8 @@
 %% For the functions that a callback calls
 -export([current/0, cast/2, send_earlier/2, delete/0, request_id/0, alarms/0, extend_chain/3]).
 -export([due_at/0]).
+%% For the dashboard
+-export([running/1]).
 
 -export_type([chain/0]).
 
@@ -173,6 +175,28 @@ due_at() ->
         #context{run = #run{due_at = At}} -> At;
         _Outside -> none
     end.
+
+%% @doc Returns what a local entity is handling.  This copies its state, so it is not for a poll.
+-spec running(pid()) -> {Callback :: atom(), Messages :: [term()], Senders :: [address()]} | none.
+running(Pid) ->
+    Contexts = [Its || {dictionary, All} <- [process_info(Pid, dictionary)], {?KEY, Its} <- All],
+    case Contexts of
+        [#context{run = #run{callback = Callback, arguments = Arguments, source = Source}}] ->
+            {Callback, messages(Callback, Arguments), senders(Callback, Source)};
+        _IdleOrGone ->
+            none
+    end.
+
+%% The arguments of the other callbacks are states.
+-spec messages(Callback :: atom(), Arguments :: [term()]) -> [term()].
+messages(handle_alarm, Names) -> [{alarm, Name} || Name <- Names];
+messages(Callback, Arguments) when Callback =:= handle_call; Callback =:= handle_cast -> Arguments;
+messages(handle_info, Arguments) -> Arguments;
+messages(_Callback, _Arguments) -> [].
+
+-spec senders(Callback :: atom(), Source :: term()) -> [address()].
+senders(handle_cast, {<<_/binary>> = Stream, _}) -> [element(1, holt_entity_outbox:sender(Stream))];
+senders(_Callback, _Source) -> [].
 
 %% @doc Returns the chain of a call from one entity to another, or the cycle that it would close.
 -spec extend_chain(Caller :: address(), Callee :: address(), Ms :: non_neg_integer()) ->

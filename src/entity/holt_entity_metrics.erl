@@ -3,7 +3,7 @@
 %% @doc The metrics of an entity type on this node.
 -module(holt_entity_metrics).
 
--export([new/0, add/3, get/2, set/3, metrics/0, samples/1]).
+-export([new/0, add/3, get/2, set/3, metrics/0, samples/1, store_queue/1]).
 
 -export_type([counters/0]).
 
@@ -52,12 +52,12 @@ metrics() ->
 -spec samples(Name :: atom()) -> [{Metric :: atom(), none, integer()}].
 samples(Name) ->
     case holt_entity_config:find(Name) of
-        #{counters := Counters, store := Store} = Config ->
+        #{counters := Counters} = Config ->
             Counted = [entity_saves, entity_refusals, entity_alarms_overdue, entity_handler_queue],
             [
                 {states_discarded, none, holt_store_map_conflicts:discarded(Name)},
                 {entities_active, none, holt_entity_names:count(Config, node())},
-                {entity_store_queue, none, queued(Store)},
+                {entity_store_queue, none, store_queue(Config)},
                 {entity_casts_failing, none, holt_entity_stuck:count(Name, cast)}
                 | [{Of, none, counters:get(Counters, index(Of))} || Of <- Counted]
             ];
@@ -65,7 +65,7 @@ samples(Name) ->
             []
     end.
 
--spec queued(holt_entity_store:store()) -> non_neg_integer().
-queued(Store) ->
+-spec store_queue(holt_entity_config:config()) -> non_neg_integer().
+store_queue(#{store := Store}) ->
     Works = [acquire, save, large_save, renew, delete],
     holt_entity_store:queued(Works, [call, background], Store).

@@ -47,7 +47,7 @@
     %% When the alarm was due, or this node first saw the cast fail.
     head :: holt_oldest:head() | '_' | '$1',
     expires_ms :: integer() | '_' | '$3',
-    witness :: witness() | '_',
+    witness :: witness() | '_' | '$2',
     failure :: failure() | '_'
 }).
 
@@ -213,11 +213,13 @@ count(Type, Kind) ->
     Head = #entry{key = {Kind, '_'}, scope = {Type, '_', '_'}, _ = '_'},
     if_running(fun() -> ets:select_count(?MODULE, [{Head, [], [true]}]) end, 0).
 
-%% @doc Returns since when each entry has waited.  Between two attempts no process may have it.
+%% @doc Returns since when each entry has waited.  Between two attempts no process may have it.  The
+%% poller knows that itself of the rows that it has failed to wake.
 -spec heads() -> [holt_oldest:head()].
 heads() ->
     IsCurrent = {'>=', '$3', os:system_time(millisecond)},
-    Heads = [{#entry{head = '$1', expires_ms = '$3', _ = '_'}, [IsCurrent], ['$1']}],
+    Entry = #entry{head = '$1', witness = '$2', expires_ms = '$3', _ = '_'},
+    Heads = [{Entry, [IsCurrent, {'=/=', '$2', poller}], ['$1']}],
     if_running(fun() -> ets:select(?MODULE, Heads) end, []).
 
 %% @private

@@ -15,7 +15,7 @@ find([]) ->
 find(Conditions) ->
     Failing = [
         {Name, {Crashes, Id}}
-     || {{child, Name, Id}, Crashes} <- Conditions, holt_crashes:is_failing(Crashes)
+     || {{Name, Id}, Crashes} <- holt_crashes:list(Conditions), holt_crashes:is_failing(Crashes)
     ],
     Groups = maps:groups_from_list(fun({Name, _}) -> Name end, fun({_, One}) -> One end, Failing),
     Running = maps:filter(fun(Name, _) -> is_list(holt_nif:members(Name)) end, Groups),
@@ -39,7 +39,7 @@ down(Name, Children) ->
         singleton ->
             Finding#{
                 message => ["singleton ", Title, " keeps crashing or cannot start", Reason],
-                ending => ["singleton ", Title, " no longer crashes on this node"]
+                ending => ["singleton ", Title, " is no longer down on this node"]
             };
         instance ->
             Count = integer_to_list(length(Children)),
@@ -49,7 +49,7 @@ down(Name, Children) ->
                     [" keeps crashing or cannot start", Reason],
                     [["; ", Count, " children do so on this node"] || length(Children) > 1]
                 ],
-                ending => ["supervisor ", Title, ": its children no longer crash on this node"]
+                ending => ["supervisor ", Title, ": its children are no longer down on this node"]
             }
     end.
 

@@ -10,6 +10,7 @@
 %% An alarm that is set to a past time, or that a node has just taken over, is late for a moment.
 -define(LATE_MS, 2000).
 
+-type text() :: unicode:chardata().
 -type config() :: holt_entity_config:config().
 -type handler() :: {Since :: integer(), holt_entity_outbox:address(), pid()}.
 
@@ -38,17 +39,16 @@ is_measured({Work, Type}) ->
 
 -spec find([holt_conditions:condition()], UnixMs :: integer()) -> [holt_problems:finding()].
 find(Conditions, Now) ->
-    Hung = [
-        Handler
-     || {Since, {Type, _}, _} = Handler <- holt_entity_running:all(), is_late(Type, Now - Since)
-    ],
+    Running = holt_entity_running:all(),
+    Hung = [Handler || {Since, {Type, _}, _} = Handler <- Running, is_late(Type, Now - Since)],
     Failing = holt_entity_stuck:heads(),
     Heads = maps:to_list(oldest(holt_oldest:all() ++ Failing)),
     Late = [
-        late(Group, Oldest, Now, length([Its || {Its, _, _} <- Failing, Its =:= Group]))
+        late(Group, Oldest, Now, causes(Group, Failing, Running))
      || {{_, Type} = Group, {Since, _} = Oldest} <- Heads, is_late(Type, Now - Since)
     ],
-    all_hung(Hung, Now) ++ Late ++ [overloaded(Type, Id) || {{overloaded, Type}, Id} <- Conditions].
+    Refusing = [{Type, Id} || {{overloaded, Type}, Id} <- Conditions],
+    all_hung(Hung, Now) ++ Late ++ overloaded(lists:sort(Refusing)).
 
 %% A node may cast to a type that it does not run.
 -spec is_late(module(), Ms :: integer()) -> boolean().
@@ -81,7 +81,7 @@ hung({Since, {Type, Id}, Pid}, Now, Count, #{message_queue_len := Messages} = In
         message => [
             ["entity ", Entity, " has been in one callback for "],
             holt_problem_text:duration(Now - Since),
-            ["; messages waiting for it: ", integer_to_list(Messages)],
+            ["; messages in its mailbox: ", integer_to_list(Messages)],
             [["; hung entities of its type: ", integer_to_list(Count)] || Count > 1],
             turns(holt_entity_config:find(Type)),
             ["; it is at", holt_problem_text:stack(map_get(current_stacktrace, Info))]
@@ -90,9 +90,9 @@ hung({Since, {Type, Id}, Pid}, Now, Count, #{message_queue_len := Messages} = In
         metadata => #{id => Shown, entity => Type, entity_id => Shown}
     }.
 
--spec late(holt_oldest:group(), {integer(), term()}, UnixMs :: integer(), non_neg_integer()) ->
+-spec late(holt_oldest:group(), {integer(), term()}, UnixMs :: integer(), Causes :: text()) ->
     holt_problems:finding().
-late({Work, Type}, {Since, Id}, Now, Failing) ->
+late({Work, Type}, {Since, Id}, Now, Causes) ->
     {Kind, What} =
         case Work of
             alarm -> {alarms_late, ["the alarms of ", holt_error:name(Type)]};
@@ -104,13 +104,38 @@ late({Work, Type}, {Since, Id}, Now, Failing) ->
         message => [
             [What, " are late: the oldest, for ", holt_problem_text:entity(Type, Id)],
             [", has waited ", holt_problem_text:duration(Now - Since)],
-            [["; failing, and listed as stuck: ", integer_to_list(Failing)] || Failing > 0],
-            turns(holt_entity_config:find(Type))
+            Causes
         ],
-        ending => [What, " are no longer late"]
+        ending => [What, " are no longer late on this node"]
     }.
 
--spec turns(config() | holt_nif:invalid()) -> unicode:chardata().
+-spec causes(holt_oldest:group(), Failing :: [holt_oldest:head()], [handler()]) -> text().
+causes({_Work, Type} = Group, Failing, Running) ->
+    Config = holt_entity_config:find(Type),
+    Count = length([Its || {Its, _, _} <- Failing, Its =:= Group]),
+    case is_map(Config) andalso holt_store_outage:is_known(map_get(store, Config)) of
+        true ->
+            "; the type's store is failing";
+        false ->
+            [
+                [["; failing, and listed as stuck: ", integer_to_list(Count)] || Count > 0],
+                turns(Config),
+                longest([Handler || {_, {Its, _}, _} = Handler <- Running, Its =:= Type])
+            ]
+    end.
+
+-spec longest([handler()]) -> text().
+longest([]) ->
+    "";
+longest(Handlers) ->
+    {_Since, {Type, Id}, Pid} = lists:min(Handlers),
+    Entity = holt_problem_text:entity(Type, Id),
+    [
+        ["; the longest running callback, of ", Entity, ", is at", holt_problem_text:stack(Stack)]
+     || {current_stacktrace, Stack} <- [process_info(Pid, current_stacktrace)]
+    ].
+
+-spec turns(config() | holt_nif:invalid()) -> text().
 turns(#{concurrency := Places} = Config) when is_integer(Places) ->
     Waiting = holt_entity_metrics:get(Config, entity_handler_queue),
     io_lib:format("; entities waiting for a turn on this node: ~b (concurrency: ~b)", [
@@ -119,16 +144,24 @@ turns(#{concurrency := Places} = Config) when is_integer(Places) ->
 turns(_Unlimited) ->
     "".
 
--spec overloaded(module(), Id :: term()) -> holt_problems:finding().
-overloaded(Type, Id) ->
-    (finding(overloaded, Type))#{
+%% A slow database overloads all types, so they share one problem.
+-spec overloaded([holt_entity_outbox:address()]) -> [holt_problems:finding()].
+overloaded([]) ->
+    [];
+overloaded([{First, Id} | _] = Entities) ->
+    Types = [Type || {Type, _} <- Entities],
+    Queued = lists:sum([holt_entity_metrics:store_queue(holt_entity_config:find(T)) || T <- Types]),
+    Finding = (finding(overloaded, holt))#{
+        subject := Types,
         message => [
-            ["entity ", holt_problem_text:entity(Type, Id), " refuses calls or puts off casts, "],
-            "because too many are waiting for it or its store, or too many of its casts are "
-            "unsent; others of its type may do so too"
+            ["overload of ", holt_problem_text:instances(Types), ": an entity such as "],
+            [holt_problem_text:entity(First, Id), " refuses calls or puts off casts, because "],
+            "too many are waiting for it or its store, or too many of its casts are unsent",
+            ["; entities waiting for the store: ", integer_to_list(Queued)]
         ],
-        ending => ["entity type ", holt_error:name(Type), " is no longer overloaded"]
-    }.
+        ending => "this node's entities are no longer overloaded"
+    },
+    [Finding].
 
 -spec finding(Kind :: atom(), module()) -> map().
 finding(Kind, Type) ->

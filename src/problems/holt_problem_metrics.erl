@@ -40,7 +40,10 @@ samples(Names) ->
 
 -spec problems() -> [sample()].
 problems() ->
-    Open = [#{name => Name, kind => K} || #{instance := Name, kind := K} <- holt_problems:open()],
+    Open = [
+        #{name => Name, kind => Kind, member_node => node()}
+     || #{instance := Name, kind := Kind} <- holt_problems:open()
+    ],
     [{problems, Labels, Count} || {Labels, Count} <- maps:to_list(count(Open))].
 
 -spec stores(Configs :: [map()], [holt_conditions:condition()]) -> [sample()].
@@ -67,7 +70,7 @@ ages(Types) ->
 
 -spec children(Instances :: [atom()], [holt_conditions:condition()]) -> [sample()].
 children(Names, Conditions) ->
-    Counts = count([Name || {{child, Name, _Id}, {down, _, _}} <- Conditions]),
+    Counts = count([Name || {{Name, _Id}, {down, _, _}} <- holt_crashes:list(Conditions)]),
     [{children_down, #{name => Name}, maps:get(Name, Counts, 0)} || Name <- Names].
 
 -spec clocks() -> [sample()].

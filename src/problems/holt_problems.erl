@@ -13,7 +13,7 @@
 %% For any node
 -export([list/0]).
 -export([open/0, sort/1]).
--export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -export_type([finding/0]).
 
@@ -82,6 +82,7 @@ start_link() ->
 %% @private
 -spec init([]) -> {ok, #data{}}.
 init([]) ->
+    _ = process_flag(trap_exit, true),
     _ = erlang:send_after(?LOOK_MS, self(), tick),
     {ok, #data{}}.
 
@@ -110,6 +111,17 @@ handle_info(tick, #data{clocks = Clocks} = Data) ->
 handle_info(Message, Data) ->
     ok = holt_clock_offsets:handle(Message),
     {noreply, Data}.
+
+%% @private
+-spec terminate(term(), #data{}) -> ok.
+terminate(_Reason, _Data) ->
+    case lists:usort([atom_to_list(Kind) || #{kind := Kind} <- open()]) of
+        [] ->
+            ok;
+        Kinds ->
+            Text = lists:join(", ", Kinds),
+            ?LOG_NOTICE("holt: this node stops with open problems: ~ts", [Text], holt_log:meta())
+    end.
 
 -spec look([holt_conditions:condition()], #data{}) -> #data{}.
 look(Conditions, #data{ledger = Before} = Data) ->
@@ -169,9 +181,7 @@ level(_Kind) -> warning.
 
 -spec damage(Key :: tuple()) -> unicode:chardata().
 damage({store_down, Group}) ->
-    io_lib:format("; ~b calls that were made on this node failed", [
-        holt_store_outage:take_calls(Group)
-    ]);
+    ["; failed calls from this node: ", integer_to_list(holt_store_outage:take_calls(Group))];
 damage(_Key) ->
     "".
 

@@ -381,6 +381,7 @@ give_up_start(#data{config = #{name := Registry, poll_ms := Ms}, hangs = Hangs} 
             Hung = Data#data{hangs = Hangs + 1, has_hung = true},
             kill_child(lose("its start function has not returned", Hung));
         [] ->
+            ok = holt_crashes:down(Registry, map_get(id, Data#data.config), start_hangs),
             start_timer(start, holt_deadline:new(Ms), Data)
     end.
 

@@ -412,8 +412,9 @@ explain({table_needs_version_2, Table}) ->
 explain({other_rows, Node}) ->
     [
         ["this node has another database or table than ", atom_to_list(Node), ", which did not"],
-        " find a row that this one had written; correct this node's address, or stop that node if",
-        " it has the wrong one, and then restart this node; for a deliberate move,",
+        " find a row that this node had written; correct this node's database settings and restart",
+        [" it; if those of ", atom_to_list(Node), " are wrong, stop it and restart this node;"],
+        " for a deliberate move,",
         " set the option store_check to false"
     ];
 explain({rows_hidden, Table}) ->

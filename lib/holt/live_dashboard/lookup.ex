@@ -75,7 +75,18 @@ defmodule Holt.LiveDashboard.Lookup do
       row([text("Store"), text(presence(stored))])
     ]
 
-    table("entity", "#{label(type)} #{label(id)}", [], rows, missing(live, status))
+    table("entity", "#{label(type)} #{label(id)}", [], rows ++ handles(live), missing(live, status))
+  end
+
+  @spec handles(answer()) :: [Parts.row()]
+  defp handles({:unknown, _note}), do: []
+
+  defp handles({:ok, %{nodes: nodes}}) do
+    for {_node, %{handles: {callback, messages, senders}}} <- nodes do
+      message = Enum.flat_map(messages, &(text(" of ") ++ code(show(&1))))
+      sender = Enum.flat_map(senders, &(text(" from ") ++ entity(&1)))
+      row([text("Running"), text(callback) ++ message ++ sender])
+    end
   end
 
   @spec words(term()) :: String.t()
@@ -161,7 +172,8 @@ defmodule Holt.LiveDashboard.Lookup do
       end
 
     total = Enum.sum(for {_node, %{senders: {_streams, total}}} <- nodes, do: total)
-    {queued ++ stored, more(total - length(stored), "more senders")}
+    casts = Enum.sum(for {_node, facts} <- nodes, do: facts.queued + facts.stored)
+    {queued ++ stored, more(total - length(stored), "more senders; #{casts} casts wait in all")}
   end
 
   @spec receivers(map()) :: content()

@@ -271,7 +271,7 @@ defmodule Holt.LiveDashboard.Tables do
         row([entity(busy.entity) | Enum.map(figures, &text/1)])
       end
 
-    columns = ["Entity", "Node", "Mailbox", "Queued casts", "Reductions", "Memory"]
+    columns = ["Entity", "Node", "Mailbox", "Ordinary casts", "Reductions", "Memory"]
     table("busiest", "Busiest entities", columns, rows, notes)
   end
 

@@ -21,6 +21,9 @@
 -type alarm() :: #{message := term(), at := UnixMs :: integer(), failures := non_neg_integer()}.
 -type local() :: #{
     process := {pid(), Mailbox :: non_neg_integer()} | none,
+    handles := {Callback :: atom(), Messages :: [term()], Senders :: [address()]} | none,
+    %% All stored casts of the senders on this node.
+    stored := non_neg_integer(),
     %% The ordinary casts of this node's processes.
     queued := non_neg_integer(),
     senders := first(stream()),
@@ -35,8 +38,11 @@
 local({Type, _Id} = Entity, Limit) ->
     Queues = holt_outbox:longest(holt_target_entity, ?ALL),
     Senders = maps:values(maps:merge_with(fun join/3, failing(Entity), under_way(Entity))),
+    Process = process(Entity),
     #{
-        process => process(Entity),
+        process => Process,
+        handles => handles(Process, Type),
+        stored => lists:sum([Casts || #{casts := Casts} <- Senders]),
         queued => lists:sum([Casts || {Receiver, Casts} <- Queues, Receiver =:= Entity]),
         senders => {[redact(Stream, Type) || Stream <- longest(Senders, Limit)], length(Senders)},
         failure => holt_entity_failures:last(Entity)
@@ -48,6 +54,17 @@ process({Type, Id}) ->
     case is_pid(Pid) andalso node(Pid) =:= node() andalso process_info(Pid, message_queue_len) of
         {message_queue_len, Length} -> {Pid, Length};
         _ElsewhereOrGone -> none
+    end.
+
+-spec handles({pid(), Mailbox :: non_neg_integer()} | none, module()) -> tuple() | none.
+handles(none, _Type) ->
+    none;
+handles({Pid, _Mailbox}, Type) ->
+    case holt_entity_context:running(Pid) of
+        {Callback, Messages, Senders} ->
+            {Callback, [holt_entity_redaction:message(One, Type) || One <- Messages], Senders};
+        none ->
+            none
     end.
 
 %% The sender of a failing cast may be passive, and then has no courier.

@@ -60,6 +60,8 @@
     members :: term(),
     %% Since when it may have an alarm that has not run.  A row is also due for its casts.
     late_since = none :: integer() | none,
+    %% Its entity has said that an alarm is due.
+    has_alarm = false :: boolean(),
     %% The wakes that have failed in a row, and those of them that were no outage.
     failures = 0 :: non_neg_integer(),
     own_failures = 0 :: non_neg_integer()
@@ -214,8 +216,7 @@ has_room(Row, #{room := Room}, #memory{queued = Queued}) ->
 -spec answered(row(), result(), Now :: integer(), memory()) -> {report(), memory()}.
 answered({Due, Key} = Row, {ok, Answer}, Now, Memory) ->
     #entry{members = Members, late_since = Since} = entry(Row, Memory),
-    Answered = of_answer(Answer, Due, Now),
-    Entry = Answered#entry{members = Members, late_since = late(Answer, Since)},
+    Entry = with_alarm(Answer, Since, (of_answer(Answer, Due, Now))#entry{members = Members}),
     case Answer of
         {paused, _, Saved} when is_integer(Saved) ->
             {none, enter({Saved, Key}, Entry, enter(Row, of_answer(done, Due, Now), Memory))};
@@ -236,11 +237,12 @@ answered(Row, {failed, Cause}, Now, #memory{poll_ms = PollMs} = Memory) ->
     Entry = #entry{status = failed, at = Now + Ms, failures = Failures + 1, own_failures = OwnNow},
     {{failed, Failures + 1, Ms}, enter(Row, Entry#entry{late_since = Since}, Memory)}.
 
--spec late(answer(), Since) -> Since | none when Since :: integer() | none.
-late({parked, _Process}, Since) -> Since;
-late({queued, _NeedsRecheck}, Since) -> Since;
-late({paused, _AlarmMs, _Saved}, Since) -> Since;
-late(_NoAlarmIsDue, _Since) -> none.
+-spec with_alarm(answer(), Since :: integer() | none, #entry{}) -> #entry{}.
+with_alarm(Answer, Since, Entry) ->
+    case is_tuple(Answer) andalso lists:member(element(1, Answer), [parked, queued, paused]) of
+        true -> Entry#entry{late_since = Since, has_alarm = true};
+        false -> Entry
+    end.
 
 -spec of_answer(answer(), Due :: integer(), Now :: integer()) -> #entry{}.
 of_answer({later, AlarmMs}, Due, Now) ->
@@ -279,17 +281,25 @@ entry({Due, _} = Row, #memory{entries = Entries}) ->
 
 -spec enter(row(), #entry{}, memory()) -> memory().
 enter(Row, Entry, #memory{entries = Entries, queued = Queued} = Memory) ->
-    Next = set_late(Row, Entry#entry.late_since, Memory),
+    Next = set_late(Row, lateness(Row, Entry), Memory),
     Entered = Next#memory{entries = gb_trees:enter(Row, Entry, Entries)},
     case Entry#entry.status of
         queued -> Entered#memory{queued = gb_sets:add(Row, Queued)};
         _ -> Entered#memory{queued = gb_sets:delete_any(Row, Queued)}
     end.
 
+%% The row of an entity without a state is due only for its removal.
+-spec lateness(row(), #entry{}) -> Since :: integer() | none.
+lateness({Due, _Key}, #entry{late_since = Since, has_alarm = HasAlarm}) ->
+    case HasAlarm orelse not holt_entity_due:may_be_blank(Due) of
+        true -> Since;
+        false -> none
+    end.
+
 %% Comes before the change of the row's entry.
 -spec set_late(row(), Since :: integer() | none, memory()) -> memory().
 set_late(Row, Since, #memory{late = Late} = Memory) ->
-    Others = gb_sets:delete_any({(entry(Row, Memory))#entry.late_since, Row}, Late),
+    Others = gb_sets:delete_any({lateness(Row, entry(Row, Memory)), Row}, Late),
     case Since of
         none -> Memory#memory{late = Others};
         _ -> Memory#memory{late = gb_sets:insert({Since, Row}, Others)}

@@ -15,7 +15,7 @@
 
 -export_type([ledger/0, finding/0, line/0]).
 
--define(QUIET, {1000, 2, 60000}).
+-define(QUIET, {15000, 2, 60000}).
 -define(FORGET_MS, 60000).
 %% Of a crowd, so many problems are logged in that time.  The others wait for their lines.
 -define(CROWD_MAX, 5).

@@ -4,13 +4,15 @@
 %% lately.  A child in a crash loop runs between its crashes, and its problem goes on meanwhile.
 -module(holt_crashes).
 
--export([down/3, up/2, is_failing/1]).
+-export([down/3, up/2, hangs/2, list/1, is_failing/1]).
 
 -export_type([crashes/0]).
 
 %% A run of this length ends a series of crashes.
 -define(HEALTHY_MS, 10000).
 -define(LOOP_CRASHES, 3).
+%% The scheduler reports a start that hangs each second.
+-define(HANG_MS, 3000).
 
 %% The detail of the condition `{child, Instance, Id}'.
 -type crashes() :: {down | up, InSeries :: non_neg_integer(), KindOfError :: atom()}.
@@ -18,6 +20,8 @@
 %% @doc Notes that the calling process waits to restart its child.  A permanent child may exit
 %% normally as often as it likes.
 -spec down(Instance :: atom(), Id :: term(), Reason :: term()) -> ok.
+down(Name, Id, {Wrapper, Reason}) when Wrapper =:= start_error; Wrapper =:= error ->
+    down(Name, Id, Reason);
 down(Name, Id, Reason) ->
     Count =
         case {holt_exit_reason:is_orderly(Reason), holt_conditions:find({child, Name, Id})} of
@@ -34,6 +38,19 @@ up(Name, Id) ->
         {ok, {down, Count, Kind}} -> holt_conditions:note(Key, {up, Count, Kind}, ?HEALTHY_MS);
         _NotDown -> ok
     end.
+
+%% @doc Notes that a child's start function is overdue, and returns whether that is new.
+-spec hangs(Instance :: atom(), Id :: term()) -> boolean().
+hangs(Name, Id) ->
+    IsNew = holt_conditions:find({start_hangs, Name, Id}) =:= error,
+    ok = holt_conditions:note({start_hangs, Name, Id}, none, ?HANG_MS),
+    IsNew.
+
+-spec list([holt_conditions:condition()]) -> [{{Instance :: atom(), Id :: term()}, crashes()}].
+list(Conditions) ->
+    Crashed = [{{Name, Id}, Crashes} || {{child, Name, Id}, Crashes} <- Conditions],
+    Hung = [{{Name, Id}, {down, 0, start_hangs}} || {{start_hangs, Name, Id}, _} <- Conditions],
+    maps:to_list(maps:from_list(Crashed ++ Hung)).
 
 -spec is_failing(crashes()) -> boolean().
 is_failing({down, _Count, _Kind}) -> true;

@@ -44,6 +44,9 @@ child(Name, Id, What, Notes) ->
                     supervisor_report(Name, Id, Error, Reason, maps:get(pid, Notes, none));
         {debug, Text, Terms} ->
             _ = IsDebug andalso log_child(notice, Name, Id, Text, Terms);
+        {Level, hangs, Text, Terms} ->
+            IsLogged = holt_crashes:hangs(Name, Id) andalso holt_log:may_say(Name, hangs),
+            _ = IsLogged andalso log_child(Level, Name, Id, Text, Terms);
         {Level, Topic, Text, Terms} ->
             _ = holt_log:may_say(Name, Topic) andalso log_child(Level, Name, Id, Text, Terms);
         none ->

@@ -64,7 +64,7 @@
     %% The process is a duplicate, and stops even if the winner is lost in the meantime.
     dismissed => true,
     %% holt_crashes lists the child as down.
-    is_down => true,
+    crash => {down, Reason :: term()},
     history => holt_custody:history(),
     lost => holt_lineage:refusal(),
     dispute => holt_dispute:dispute(),
@@ -161,15 +161,15 @@ rest(Before) ->
 
 -spec note_crash(#data{}) -> #data{}.
 note_crash(#data{name = Name, id = Id, life = Life, notes = Notes} = Data) ->
-    case {holt_lifecycle:crash(Life), is_map_key(is_down, Notes)} of
-        {{down, Reason}, false} ->
+    case {holt_lifecycle:crash(Life), maps:get(crash, Notes, none)} of
+        {Same, Same} ->
+            Data;
+        {{down, Reason} = Crash, _} ->
             ok = holt_crashes:down(Name, Id, Reason),
-            note(is_down, true, Data);
-        {none, true} ->
+            note(crash, Crash, Data);
+        {none, _Down} ->
             ok = holt_crashes:up(Name, Id),
-            Data#data{notes = maps:remove(is_down, Notes)};
-        _Unchanged ->
-            Data
+            Data#data{notes = maps:remove(crash, Notes)}
     end.
 
 %% @private

@@ -12,7 +12,7 @@ problem_lasts_from_its_first_finding_test() ->
     ?assertMatch([{began, #{since := 5000}}, {ended, _, 15000}], Lines).
 
 hour_of_flapping_takes_few_lines_test() ->
-    ?assert(length(run(fun(S) -> [finding(a, 0) || S rem 20 =:= 0] end, 3600)) =< 16).
+    ?assert(length(run(fun(S) -> [finding(a, 0) || S rem 20 =:= 0] end, 3600)) =< 6).
 
 crowd_waits_for_its_lines_test() ->
     Crowd = fun(_) -> [(finding(N, 0))#{crowd => type} || N <- lists:seq(1, 8)] end,

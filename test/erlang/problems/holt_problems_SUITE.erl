@@ -29,6 +29,7 @@ all() ->
             failing_work_stays_late,
             overload,
             crash_loops,
+            restart_that_hangs,
             clock_is_set_while_idle,
             no_quorum
         ]).
@@ -64,7 +65,7 @@ outage_has_two_lines(Config) ->
     ?assertEqual([1, 1], gauges(store_up, A)),
     [Began, Ended] = lines(A, "store"),
     assert_text("cannot use its store.*read-only", Began),
-    assert_text("no longer fails, after \\d+ m?s; 30 calls", Ended).
+    assert_text("no longer fails, after \\d+ m?s; failed calls from this node: 30$", Ended).
 
 fail_to_save(Node, Id) ->
     ?assertExit(_, call(Node, holt_entity, call, [?E, Id, {add, n}, ?WAIT_MS])).
@@ -116,21 +117,24 @@ wrong_database(Config) ->
 
 hung_handler_and_its_casts(Config) ->
     [A] = start(1, [type(#{warn_after_ms => 500})]),
-    [1] = add(A, [ledger]),
     ok = store_cast(A, first, fun ?MODULE:hang/1),
     await(fun() -> gauges(entity_handler_age_ms, A) >= [500] end),
     [ok = store_cast(A, Id, {add, n}) || Id <- lists:seq(1, 5)],
     [Hung, Late] = await_problems([handler_hung, casts_late], A),
     ?assertMatch({#{subject := {?E, ledger}}, #{subject := ?E}}, {Hung, Late}),
-    ?assert(gauges(entity_cast_age_ms, A) >= [2000]),
+    await(fun() -> gauges(entity_cast_age_ms, A) >= [4000] end),
+    %% The receiver's row has no state, and is due by now.
+    ?assertEqual([0], gauges(entity_alarm_lateness_ms, A)),
+    Facts = call(A, holt_entity_facts, local, [{?E, ledger}, 1]),
+    ?assertMatch(#{handles := {handle_cast, [_], [{?E, first}]}, stored := 6}, Facts),
     alerts(['HoltHandlerHung', 'HoltCastsLate'], [A], Config),
 
     ok = call(A, persistent_term, put, [?MODULE, repaired]),
     kill(A, ledger),
     await_problems([], A),
-    ?assertEqual(#{n => 6}, call(A, holt_entity, call, [?E, ledger, get])),
+    ?assertEqual(#{n => 5}, call(A, holt_entity, call, [?E, ledger, get])),
     ?assertEqual([0, 0], gauges(entity_handler_age_ms, A) ++ gauges(entity_cast_age_ms, A)),
-    [Began, Ended] = lines(A, "callback"),
+    [Began, Ended] = lines(A, "holt: entity holt_ct_entity ledger "),
     assert_text("holt_ct_entity ledger has been in one callback.*SUITE:hang/1", Began),
     assert_text("ledger is no longer in that callback, after \\d+ s", Ended).
 
@@ -162,7 +166,7 @@ crowd_of_hung_handlers(_Config) ->
     await(fun() -> length(call(A, holt_entity_running, all, [])) =:= 200 end),
     call(A, fun() -> [holt_entity:whereis(?E, Id) ! go || Id <- Ids] end),
     await_problems([], A),
-    ?assertEqual(10, length(lines(A, "callback"))),
+    ?assertEqual(10, length(lines(A, "holt: entity "))),
     [?assertEqual(0, call(A, ets, info, [T, size])) || T <- [holt_entity_running, holt_oldest]].
 
 cast_that_always_hangs_can_be_discarded(_Config) ->
@@ -195,7 +199,7 @@ backlog_of_alarms(Config) ->
     At = os:system_time(millisecond) - 60000,
     [ok = call(A, holt_entity, call, [?E, Id, {alarm, {at, At + Id}}]) || Id <- lists:seq(0, 19)],
     [#{since := At, message := Message}] = await_problems([alarms_late], A),
-    assert_text("for holt_ct_entity 0, has waited.*turn on this node: 20", Message),
+    assert_text("for holt_ct_entity 0, has waited.*turn on this node: 20.*slow, is at", Message),
     ?assertEqual([20], gauges(entity_alarms_overdue, A)),
     ?assert(gauges(entity_alarm_lateness_ms, A) >= [60000]),
     alerts(['HoltAlarmsLate'], [A], Config),
@@ -223,7 +227,7 @@ overload(Config) ->
     await_problems([overloaded], A),
     alerts(['HoltOverloaded'], [A], Config),
     await_problems([], A),
-    ?assertMatch([_, _], lines(A, "holt_ct_entity")).
+    ?assertMatch([_, _], lines(A, "overload")).
 
 %%--------------------------------------------------------------------
 %% Children and nodes
@@ -248,12 +252,37 @@ crash_loops(Config) ->
     ok = call(A, persistent_term, put, [?MODULE, repaired]),
     await_problems([], A),
     ?assertEqual([0], lists:usort(gauges(children_down, A))),
-    ?assertEqual(4, length(lines(A, "no longer crash"))).
+    ?assertEqual(4, length(lines(A, "no longer down"))).
 
 start_crashing(Ms) ->
     case persistent_term:get(?MODULE, broken) of
         broken -> {ok, spawn_link(fun() -> timer:sleep(Ms), exit({broken, secret}) end)};
         repaired -> gen_event:start_link()
+    end.
+
+restart_that_hangs(_Config) ->
+    [A] = start(1, [type(#{}), holt_supervisor:child_spec(#{name => sup})]),
+    Child = #{id => 1, start => {?MODULE, start_as_set, []}},
+    {ok, Pid} = call(A, holt_supervisor, start_child, [sup, Child]),
+    Shows = fun(Cause) ->
+        [#{message := Message}] = await_problems([children_down], A),
+        string:find(Message, Cause) =/= nomatch
+    end,
+    ok = call(A, persistent_term, put, [?MODULE, fails]),
+    true = call(A, erlang, exit, [Pid, kill]),
+    await(fun() -> Shows("(provider_down)") end),
+    ok = call(A, persistent_term, put, [?MODULE, hangs]),
+    await(fun() -> Shows("(start_hangs)") end),
+    ?assertEqual(1, lists:sum(gauges(children_down, A))),
+    ok = call(A, persistent_term, put, [?MODULE, works]),
+    await_problems([], A),
+    ?assertMatch([_], lines(A, "has not returned")).
+
+start_as_set() ->
+    await(fun() -> persistent_term:get(?MODULE, works) =/= hangs end),
+    case persistent_term:get(?MODULE, works) of
+        fails -> {error, provider_down};
+        works -> gen_event:start_link()
     end.
 
 clock_is_set_while_idle(Config) ->
