@@ -124,7 +124,9 @@ page_names_every_metric(Config) ->
     Native = [{Name, Kind, Unit} || {Name, Kind, Unit, _} <- holt_nif:metrics()],
     Discovery = [{Name, Kind, Unit} || {Name, Kind, Unit, _} <- holt_discovery_metrics:metrics()],
     Children = [{Name, Kind, Unit} || {Name, Kind, Unit, _} <- holt_reports:metrics()],
-    ?assertEqual(lists:usort(Native ++ Discovery ++ Children ++ Collected), lists:sort(Documented)),
+    Problems = [{Name, Kind, Unit} || {Name, Kind, Unit, _} <- holt_problem_metrics:metrics()],
+    All = Native ++ Discovery ++ Children ++ Problems ++ Collected,
+    ?assertEqual(lists:usort(All), lists:sort(Documented)),
     ok = gen_server:stop(Entities),
     holt_registry:stop(Reg).
 
