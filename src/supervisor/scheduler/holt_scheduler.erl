@@ -33,6 +33,7 @@
 -define(MODULES, [
     holt_causal,
     holt_child,
+    holt_crashes,
     holt_custody,
     holt_deadline,
     holt_dispute,
