@@ -24,6 +24,7 @@
     holt_entity_idle,
     holt_entity_inbox,
     holt_entity_key,
+    holt_entity_log,
     holt_entity_loop,
     holt_entity_machine,
     holt_entity_mailbox,

@@ -183,7 +183,9 @@ node_without_the_database_takes_nothing(Config) ->
     wait_until(fun() -> hosts(A) =:= Nodes -- [B] end, ?WAIT_MS),
     ?assertEqual([3], add(B, Ids)),
     ?assertNot(is_ready(B)),
-    ?assertMatch([_], holt_ct_log:lines(B, "leaves its entities and alarms to the other nodes")),
+    Lines = fun() -> holt_ct_log:lines(B, "leaves its entities and alarms to the other nodes") end,
+    wait_until(fun() -> Lines() =/= [] end, ?WAIT_MS),
+    ?assertMatch([_], Lines()),
 
     %% When no node has it, nothing moves.
     Active = lists:sort(call(A, holt_names, registered, [?E])),

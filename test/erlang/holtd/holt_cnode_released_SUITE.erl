@@ -29,8 +29,10 @@ end_per_suite(_Config) -> ok.
 %% One has the old library linked in.  The other has only been compiled with the old header.
 old_programs(Config) ->
     #{nodes := Nodes} = start_cluster([]),
+    Registry = holt_registry:child_spec(#{name => programs, members => auto}),
+    [{ok, _} = call(Node, supervisor, start_child, [holt_test_app, Registry]) || Node <- Nodes],
     Path = holt_ct_program:socket_path(),
-    Daemon = holt_ct_program:start_daemon(Config, Path, Nodes, []),
+    Daemon = holt_ct_program:start_daemon(Config, Path, Nodes, ["--instance", "programs"]),
     [
         use_released_functions(holt_ct_program:start(old(Name, Config), Path), Name, Nodes)
      || Name <- ["static", "dynamic"]
@@ -108,8 +110,9 @@ use_released_functions(C, Id, [A | _]) ->
     {ok, Pid, _} = run(C, connect),
     {ok, _, _} = run(C, cast, ?E, Id, {add, n}),
     ?assertMatch({ok, 2, _}, run(C, call, ?E, Id, {add, n})),
-    {ok, _, _} = run(C, register, ?E, {program, Id}),
-    ?assertMatch({ok, Pid, _}, run(C, whereis, ?E, {program, Id})),
+    ?assertMatch({badarg, _, _}, run(C, register, ?E, {program, Id})),
+    {ok, _, _} = run(C, register, programs, Id),
+    ?assertMatch({ok, Pid, _}, run(C, whereis, programs, Id)),
     {ok, _, _} = run(C, join, ?E, room),
     ?assertMatch({ok, _, 1}, run(C, publish, ?E, room, hello)),
     ?assertEqual({info, hello, none}, next(C)),
@@ -117,7 +120,7 @@ use_released_functions(C, Id, [A | _]) ->
     {ok, _, Monitor} = run(C, monitor, ?E, Id),
     ok = call(A, holt_entity, stop, [?E, Id]),
     ?assertMatch({ok, {down, _, _}, Monitor}, run(C, next)),
-    {ok, _, _} = run(C, unregister, ?E, {program, Id}),
+    {ok, _, _} = run(C, unregister, programs, Id),
     holt_ct_program:stop(C).
 
 start_cluster(Args) ->
