@@ -93,7 +93,7 @@ loop(Role, Last, Before, #{store := Store, poll_ms := Ms} = Config) ->
     Result = poll(Role, After, Page, Config),
     case {Role, Before, Result} of
         {all, _, {error, holt_not_running}} -> ok;
-        {all, _, {error, Why}} -> ok = holt_store_outage:failed(Store, poll, Why);
+        {all, _, {error, Why}} -> ok = holt_store_outage:failed(Store, poll, Why, Ms);
         {all, {error, _}, ok} -> ok = holt_store_outage:succeeded(Store, poll);
         _ -> ok
     end,

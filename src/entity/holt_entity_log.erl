@@ -51,7 +51,7 @@ failed(Name, Id, Why) ->
     ok = holt_entity_failures:note(Name, Id, Why),
     #{store := Store, sandbox := IsSandbox} = holt_entity_config:find(Name),
     case not IsSandbox andalso holt_store_outage:explains(Store, Why) of
-        {true, Reason} -> holt_store_outage:failed(Store, entity, Reason);
+        {true, Reason} -> holt_store_outage:failed(Store, entity, Reason, 0);
         false -> failed_alone(Name, Id, Why)
     end.
 

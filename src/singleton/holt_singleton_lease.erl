@@ -25,6 +25,8 @@
 -define(QUIET_MS_MAX, 15000).
 %% A start that has been given up so often is not interrupted again.
 -define(HANGS_MAX, 8).
+%% While its start hangs, a node that is alone looks for a peer at this interval.
+-define(HANG_CHECK_MS, 1000).
 
 %% A start that follows another copy may return `ignore' because that copy's names are still taken.
 %% It is tried so often, at this interval.
@@ -252,8 +254,10 @@ ended(finished, Data) ->
     %% A restart that has come since the parent's check was ignored, as the guard was still there.
     release_if_restarted(Data);
 ended(ignore, #data{tries = 1} = Data) ->
+    ok = note_up(Data),
     stand_by(Data#data{tries = 0});
 ended(ignore, #data{tries = Tries} = Data) ->
+    ok = note_up(Data),
     %% Nodes that woke each other would use up their tries at once.
     stand_by([], ?TAKEOVER_MS, Data#data{tries = Tries - 1});
 ended({exited, Why}, #data{config = #{child := #{restart := Restart}}} = Data) ->
@@ -374,15 +378,15 @@ give_up_start(#data{guard = Guard, child = Child} = Data) when Guard =:= none; i
     Data;
 give_up_start(#data{is_ending = true} = Data) ->
     kill_child(Data);
-give_up_start(#data{config = #{name := Registry, poll_ms := Ms}, hangs = Hangs} = Data) ->
+give_up_start(#data{config = #{name := Registry, id := Id}, hangs = Hangs} = Data) ->
     case [A || #{actor := A} <- holt_view:present(Registry), holt_actor:can_host(A)] of
         [_ | _] ->
             ok = announce([{hung, Hangs + 1}], Data),
             Hung = Data#data{hangs = Hangs + 1, has_hung = true},
             kill_child(lose("its start function has not returned", Hung));
         [] ->
-            ok = holt_crashes:down(Registry, map_get(id, Data#data.config), start_hangs),
-            start_timer(start, holt_deadline:new(Ms), Data)
+            _IsNew = holt_crashes:hangs(Registry, Id),
+            start_timer(start, holt_deadline:new(?HANG_CHECK_MS), Data)
     end.
 
 -spec extend(SentMs :: integer(), #data{}) -> #data{}.
@@ -479,8 +483,8 @@ start_timer(Kind, At, #data{timers = Timers} = Data) ->
 note(Result, #data{config = #{store := Store}} = Data) when Result =:= ok; Result =:= held ->
     ok = holt_store_outage:succeeded(Store, lease),
     Data;
-note(Why, #data{config = #{store := Store}} = Data) ->
-    ok = holt_store_outage:failed(Store, lease, Why),
+note(Why, #data{config = #{store := Store, poll_ms := PollMs, lease_ms := Ms}} = Data) ->
+    ok = holt_store_outage:failed(Store, lease, Why, max(PollMs, Ms div 20)),
     Data.
 
 -spec log_exit(Reason :: term(), #data{}) -> ok.

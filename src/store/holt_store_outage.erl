@@ -7,7 +7,7 @@
 %% while.
 -module(holt_store_outage).
 
--export([checked/3, failed/3, succeeded/2, is_known/1, explains/2]).
+-export([checked/3, failed/4, succeeded/2, is_known/1, explains/2]).
 -export([group/1, count_call/2, take_calls/1]).
 
 -export_type([work/0, group/0]).
@@ -38,11 +38,12 @@ checked(Store, Check, _PassedOrNone) ->
     end.
 
 %% @doc The first failure is logged at once, since a script may not live until the next look.
--spec failed(store(), work(), Reason :: term()) -> ok.
-failed(Store, Work, Reason) ->
+%% Work that repeats counts as failed beyond its next try.
+-spec failed(store(), work(), Reason :: term(), NextTryMs :: non_neg_integer()) -> ok.
+failed(Store, Work, Reason, NextTryMs) ->
     Key = {store, group(Store), Work},
     Before = holt_conditions:find(Key),
-    ok = holt_conditions:note(Key, Reason, ?FAILURE_MS),
+    ok = holt_conditions:note(Key, Reason, NextTryMs + ?FAILURE_MS),
     case Before of
         error -> gen_server:cast(holt_problems, look);
         {ok, _} -> ok

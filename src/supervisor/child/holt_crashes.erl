@@ -11,7 +11,7 @@
 %% A run of this length ends a series of crashes.
 -define(HEALTHY_MS, 10000).
 -define(LOOP_CRASHES, 3).
-%% The scheduler reports a start that hangs each second.
+%% A start that hangs is reported each second.
 -define(HANG_MS, 3000).
 
 %% The detail of the condition `{child, Instance, Id}'.

@@ -171,7 +171,7 @@ long_queue_is_cheap_and_holds_no_other_row(Config) ->
     Ran = [received(ran) || _ <- Ids],
     ?assertEqual(Ids, lists:sort(Ran)),
     %% The entities that are woken together ask for their turns in any order.
-    ?assertEqual([], [Id || {Turn, Id} <- lists:enumerate(Ran), abs(Turn - Id) > 500]).
+    ?assertEqual([], [{Turn, Id} || {Turn, Id} <- lists:enumerate(Ran), abs(Turn - Id) > 500]).
 
 %% Release 0.6.0 keeps the mark when it discards the alarm.
 pause_of_another_alarm_is_ignored(_Config) ->

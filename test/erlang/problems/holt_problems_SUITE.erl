@@ -22,6 +22,7 @@ all() ->
         holt_ct:extended([
             writes_that_fail_beside_good_checks,
             rejected_row_keeps_its_line,
+            outage_outlasts_a_long_poll,
             wrong_database,
             crowd_of_hung_handlers,
             cast_that_always_hangs_can_be_discarded,
@@ -30,6 +31,7 @@ all() ->
             overload,
             crash_loops,
             restart_that_hangs,
+            leased_start_fails_hangs_and_is_ignored,
             clock_is_set_while_idle,
             no_quorum
         ]).
@@ -86,13 +88,29 @@ rejected_row_keeps_its_line(Config) ->
     await(fun() -> lines(A, "holt_ct_entity 7 stops and keeps") =/= [] end),
     ?assertEqual([1, 1], gauges(store_up, A)).
 
+outage_outlasts_a_long_poll(Config) ->
+    [A] = start(1, [holt_store_check_SUITE:pool(Config), type(#{})]),
+    refuse_writes("disk_full", Config, fun() ->
+        start_leased(A, #{poll_ms => 16000, lease_ms => 60000}),
+        await_problems([store_down], A)
+    end),
+    await_problems([], A),
+    Leases = "SELECT 1 FROM holt_store WHERE lease_until > now() AND kind = '$singleton'",
+    ?assertMatch([_], holt_store_check_SUITE:sql(Config, Leases)).
+
+start_leased(Node, Options) ->
+    Child = #{id => leased, start => {?MODULE, start_as_set, []}},
+    Store = holt_ct_postgres:store(#{}),
+    Spec = holt_singleton:child_spec(Options#{child => Child, store => Store}),
+    {ok, _} = call(Node, supervisor, start_child, [kernel_safe_sup, Spec]).
+
 refuse_writes(Error, Config, Fun) ->
     Sql = fun(Text) -> holt_store_check_SUITE:sql(Config, Text) end,
     Body = ["'BEGIN RAISE ", Error, "; END'"],
     Sql(["CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS ", Body]),
     Sql([
         "CREATE TRIGGER refuse BEFORE INSERT ON holt_store FOR EACH ROW",
-        " WHEN (NEW.kind NOT LIKE '$%') EXECUTE FUNCTION refuse()"
+        " WHEN (NEW.kind NOT LIKE '$holt%') EXECUTE FUNCTION refuse()"
     ]),
     try
         Fun()
@@ -278,10 +296,23 @@ restart_that_hangs(_Config) ->
     await_problems([], A),
     ?assertMatch([_], lines(A, "has not returned")).
 
+leased_start_fails_hangs_and_is_ignored(Config) ->
+    [A] = start(1, [holt_store_check_SUITE:pool(Config), type(#{})]),
+    Crashes = fun() -> holt_crashes:list(call(A, holt_conditions, all, [])) end,
+    ok = call(A, persistent_term, put, [?MODULE, hangs]),
+    start_leased(A, #{poll_ms => 100}),
+    await_problems([children_down], A),
+    ?assertMatch([{_, {down, 0, start_hangs}}], Crashes()),
+    ok = call(A, persistent_term, put, [?MODULE, fails]),
+    await(fun() -> [Kind || {_, {_, _, Kind}} <- Crashes()] =:= [provider_down] end),
+    ok = call(A, persistent_term, put, [?MODULE, ignores]),
+    await_problems([], A).
+
 start_as_set() ->
     await(fun() -> persistent_term:get(?MODULE, works) =/= hangs end),
     case persistent_term:get(?MODULE, works) of
         fails -> {error, provider_down};
+        ignores -> ignore;
         works -> gen_event:start_link()
     end.
 
