@@ -560,13 +560,17 @@ index_make(ErlNifEnv *env, struct nif_instance *instance)
   return true;
 }
 
+/* The low 24 bits of an actor whose release signs the tables of its entities.
+ * Peers need to know that of absent members too; see holt_actor.erl. */
+#define ACTOR_SIGNS UINT64_C(0x534701)
+
 /* See holt/member.h. */
 static uint64_t
 actor_id(bool call_only, uint64_t random)
 {
-  const uint64_t no_vote =
-    (random & ~HOLT_ACTOR_NO_VOTE_MASK) | HOLT_ACTOR_NO_VOTE;
-  return call_only ? no_vote | HOLT_ACTOR_CALL_ONLY_MARK : random | 1u;
+  const uint64_t mark =
+    call_only ? HOLT_ACTOR_NO_VOTE | HOLT_ACTOR_CALL_ONLY_MARK : ACTOR_SIGNS;
+  return (random & ~HOLT_ACTOR_NO_VOTE_MASK) | mark;
 }
 
 static bool

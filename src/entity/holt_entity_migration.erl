@@ -60,6 +60,9 @@ page(Config, #{read := Read} = Query) ->
     IsDirect = fun(#change{id = Id}) -> Read =:= tokens andalso not lists:member(Id, Running) end,
     {Direct, Others} = lists:partition(IsDirect, Changes),
     Unsaved = lists:flatmap(fun(Batch) -> save(Config, Batch) end, batches(Direct, 0, [])),
+    %% A copy that has lost its token to this page still reads the right state, so a signature that
+    %% fails costs it only a fenced save.
+    _ = Direct =:= [] orelse holt_entity_store:sign(map_get(store, Config)),
     Failed = [{Id, Why} || {failed, Id, Why} <- Outcomes] ++ ask_all(Config, Others ++ Unsaved),
     {Rows, [{holt_entity_sandbox:id(Id), Why} || {Id, Why} <- Failed]}.
 

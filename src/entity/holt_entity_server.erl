@@ -31,6 +31,8 @@
 -define(SURVEY_SPACING, 10).
 %% An activation would otherwise reach this size in several garbage collections.
 -define(FIRST_HEAP_WORDS, 2586).
+%% The shortest time between two looks at the signatures.
+-define(CONSULT_MS, 100).
 -define(IS_PARTING(Kind), (Kind =:= part orelse Kind =:= move)).
 
 -record(data, {
@@ -41,6 +43,7 @@
     alias :: reference(),
     writer :: pid(),
     profile :: #profile{},
+    standing :: holt_signature:standing() | none,
     key :: binary(),
     slot :: holt_entity_running:slot(),
     sandbox :: holt_sandbox_times:times() | none,
@@ -54,6 +57,7 @@
     load = unknown :: holt_writer_lanes:load() | unknown,
     members_changed_ms = none :: integer() | none,
     survey_at :: integer(),
+    consult_at :: integer(),
     %% When the load or the restore began, in native units.
     began = none :: integer() | none,
     %% For the Logger metadata of the call that is being handled.
@@ -131,10 +135,10 @@ become(Name, Id, Check, Caller, Parent) ->
     %% The gate and the load take account of the changes until now.
     ChangedMs = holt_news:changed_ms(Name),
     case enter(holt_entity_config:find(Name), Id, Check, Caller) of
-        {entered, Holder} ->
+        {entered, Holder, Standing} ->
             Parent ! {self(), {ok, Holder}},
             [Host | _] = get('$ancestors'),
-            holt_entity_loop:enter(Host, init(Name, Id, ChangedMs));
+            holt_entity_loop:enter(Host, init(Name, Id, Standing, ChangedMs));
         {taken, Holder} ->
             refuse(Parent, {ok, Holder});
         Refusal ->
@@ -142,7 +146,7 @@ become(Name, Id, Check, Caller, Parent) ->
     end.
 
 -spec enter(Config, Id :: term(), holt_entity_gate:check(), Caller :: node()) ->
-    {entered | taken, holt_entity_gate:holder()} | holt_entity_gate:refusal()
+    holt_entity_gate:result()
 when
     Config :: holt_entity_config:config() | holt_nif:invalid().
 enter({invalid, _}, _Id, _Check, _Caller) -> closed;
@@ -165,8 +169,9 @@ start(Name, Id) ->
 start_link(_Name, _Id) ->
     ignore.
 
--spec init(module(), Id :: term(), ChangedMs :: integer() | none) -> #data{}.
-init(Name, Id, ChangedMs) ->
+-spec init(module(), Id :: term(), holt_signature:standing() | none, ChangedMs) -> #data{} when
+    ChangedMs :: integer() | none.
+init(Name, Id, Standing, ChangedMs) ->
     ok = holt_entity_context:assume(Name, Id),
     #{store := Shared} = Config = holt_entity_config:current(Name),
     Store = holt_entity_sandbox:store(Id, Shared),
@@ -185,12 +190,14 @@ init(Name, Id, ChangedMs) ->
         machine = Machine,
         alias = Alias,
         writer = Writer,
-        profile = holt_entity_store:profile(Store),
+        profile = holt_entity_store:profile(holt_entity_store:with_signature(Standing, Store)),
+        standing = Standing,
         key = holt_entity_key:encode(Id),
         slot = holt_entity_running:new({Name, Id}),
         sandbox = Sandbox,
         members_changed_ms = ChangedMs,
-        survey_at = Ms
+        survey_at = Ms,
+        consult_at = holt_entity_freshness:refresh_at(Ms)
     },
     execute(Effects, Data).
 
@@ -451,12 +458,25 @@ begin_work(Event, Data) ->
 -spec observe(#now{}, #data{}) -> #data{}.
 observe(#now{ms = Ms}, #data{observed_ms = Ms} = Data) ->
     Data;
+observe(Now, #data{standing = {_, _}, consult_at = At} = Data) when Now#now.ms >= At ->
+    observe(Now, consult(Now, Data));
 observe(Now, #data{config = #{name := Name}, members_changed_ms = Known} = Before) ->
     HasSpans = holt_entity_span:wants_handler(Before#data.config),
     Data = Before#data{observed_ms = Now#now.ms, load = unknown, has_spans = HasSpans},
     case holt_news:changed_ms(Name) of
         Ms when Ms =:= Known; Ms =:= none -> survey(Now, Data);
         Ms -> survey(Now, step({members_changed, Ms}, Now, Data#data{members_changed_ms = Ms}))
+    end.
+
+%% The next look at the signatures comes before the machine would ask the store.
+-spec consult(#now{}, #data{}) -> #data{}.
+consult(#now{ms = Ms} = Now, #data{standing = Standing, config = Config} = Data) ->
+    case holt_entity_witness:consult(Standing, Config) of
+        {vouched, _AfterMs, UntilMs} = Event ->
+            At = max(Ms + ?CONSULT_MS, holt_entity_freshness:refresh_at(UntilMs)),
+            step(Event, Now, Data#data{consult_at = At});
+        none ->
+            Data#data{consult_at = Ms + ?CONSULT_MS}
     end.
 
 -spec with_load(#data{}) -> #data{}.

@@ -18,6 +18,7 @@
 -export([call/3, call_repeatedly/3, check/3, claim/1, await_late_writes/2, release/1]).
 -export([offers_index/1, select/2, count/2, count_range/2, index/3]).
 -export([survey/1, check_policy/1, describe/1, explain/1]).
+-export([with_signature/2, offer_signature/3, signatures/1, sign/1, doubt_tokens/1]).
 %% For the processes that the types of a store share
 -export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/2]).
 -export([checker/1]).
@@ -38,6 +39,8 @@
     id :: reference(),
     %% The test for which the operations run.
     owner = none :: pid() | none,
+    %% The copy of an entity for which they run, if it signs.
+    copy = none :: {holt_signature:signature(), pid()} | none,
     kind :: binary(),
     module :: module(),
     handle :: holt_store:handle(),
@@ -47,6 +50,7 @@
     monitor :: atom(),
     leases :: atom(),
     checker :: atom(),
+    signer :: atom(),
     is_batching :: boolean(),
     concurrency = 1 :: pos_integer()
 }).
@@ -98,6 +102,7 @@ init(Module, Options, #{timeout := Ms} = Context) ->
                 monitor = name(Module, ".monitor.", Table),
                 leases = name(Module, ".leases.", Table),
                 checker = name(Module, ".check.", Table),
+                signer = name(Module, ".signer.", Table),
                 is_batching = erlang:function_exported(Module, batch, 3)
             }};
         {error, Cause} ->
@@ -471,6 +476,35 @@ explain(Reason) ->
     holt_error:show(Reason, 20).
 
 %%--------------------------------------------------------------------
+%% Signatures, which only PostgreSQL has
+
+%% @doc Returns the store as the calling entity uses it.
+-spec with_signature(holt_signature:standing() | none, store()) -> store().
+with_signature(none, Store) -> Store;
+with_signature({Signature, _Seq}, Store) -> Store#store{copy = {Signature, self()}}.
+
+%% @doc Runs {@link holt_postgres_signer:offer/3}.
+-spec offer_signature(store(), Type :: module(), holt_signature:signature() | none) -> ok.
+offer_signature(#store{handle = Handle}, Type, Signature) ->
+    holt_postgres_signer:offer(Handle, Type, Signature).
+
+-spec signatures(store()) -> holt_postgres_witness:look() | none.
+signatures(#store{handle = Handle, kind = Kind}) ->
+    holt_postgres_witness:last(Handle, Kind).
+
+%% @doc Has the copies on all nodes check their tokens, for a write that bypasses the entities.
+-spec sign(store()) -> ok | {error, term()}.
+sign(Store) ->
+    call_helper(holt_postgres_signer, cover, [], Store).
+
+%% @doc Has the copies on this node check their tokens for a while.
+-spec doubt_tokens(store()) -> ok.
+doubt_tokens(#store{module = Module, handle = Handle}) when ?IS_POSTGRES(Module) ->
+    holt_postgres_witness:doubt(Handle);
+doubt_tokens(_Store) ->
+    ok.
+
+%%--------------------------------------------------------------------
 %% For the shared processes
 
 -spec profile(store()) -> #profile{}.
@@ -591,7 +625,14 @@ for_each(Failure, Count) ->
 -spec batch(store(), holt_store:operation(), [call(), ...]) -> Returned :: term().
 batch(#store{module = Module} = Store, Operation, Calls) when ?IS_POSTGRES(Module) ->
     OfKinds = [[{Kind, Key} | Rest] || {#store{kind = Kind}, [Key | Rest]} <- Calls],
-    invoke(Store#store{module = holt_postgres_batch}, run, [Operation, OfKinds]);
+    %% A load presents no token, and a first save the token 0.
+    Takers = [
+        Copy
+     || {#store{copy = {_, _} = Copy}, [_Key, Token | _]} <- Calls,
+        Token =:= none orelse Token =:= 0
+    ],
+    Handle = (Store#store.handle)#{signing := {Store#store.signer, Takers}},
+    invoke(Store#store{module = holt_postgres_batch, handle = Handle}, run, [Operation, OfKinds]);
 batch(Store, Operation, Calls) ->
     invoke(Store, batch, [Operation, [Arguments || {_Store, Arguments} <- Calls]]).
 

@@ -19,6 +19,10 @@
 -spec note(store(), holt_store:operation() | read, [holt_entity_store:result()]) -> ok.
 note(Store, Operation, Results) ->
     _ = Operation =:= acquire andalso report_hidden_rows(Store, Results),
+    %% A load without an answer may yet run, and take the token of its entity's next copy.
+    _ =
+        Operation =:= acquire andalso holt_store_error:cause(hd(Results)) =:= outage andalso
+            holt_entity_store:doubt_tokens(Store),
     _ =
         Operation =:= save andalso shows(ok, save, Results) andalso
             holt_store_outage:succeeded(Store, entity),

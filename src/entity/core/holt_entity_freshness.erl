@@ -7,16 +7,21 @@
 %% with a token that was confirmed in the last seconds, and since the last change of members.  A
 %% copy that is in use asks in the background before that time is over.
 %%
+%% In PostgreSQL the signatures of the other writers usually vouch for the token instead
+%% ({@link holt_signature}).  They do so for a minute, since not every writer signs.
+%%
 %% While the store gives no answer, the copy keeps asking, but no request waits for that.
 -module(holt_entity_freshness).
 
--export([new/0, need/2, good_until/1]).
--export([confirmed/2, members_changed/2, asked/2, overdue/2, failed/2]).
+-export([new/0, need/2, good_until/1, refresh_at/1]).
+-export([confirmed/2, vouched/3, members_changed/2, asked/2, overdue/2, failed/2]).
 
 -export_type([freshness/0]).
 
 -define(FRESH_MS, 3000).
 -define(REFRESH_MS, 1500).
+%% A copy asks in the background this long before signatures cease to vouch for its token.
+-define(AHEAD_MS, 15000).
 %% The pause after a check that has failed.
 -define(AGAIN_MS, 500).
 %% A handler's `receive' may have taken the answer to a check.
@@ -24,6 +29,9 @@
 
 -record(freshness, {
     confirmed_ms = none :: time(),
+    %% From when a request starts a check, and from when it waits for one.
+    refresh_at = none :: time(),
+    check_at = none :: time(),
     changed_ms = none :: time(),
     %% The start of a check that is under way.
     asked_ms = none :: time(),
@@ -42,10 +50,10 @@ new() ->
 -spec need(NowMs :: integer(), freshness()) -> none | refresh | check.
 need(Now, #freshness{failed_ms = none, confirmed_ms = Ms, changed_ms = ChangedMs} = Freshness) ->
     IsOutdated = ChangedMs =/= none andalso ChangedMs >= Ms,
-    case Now - Ms of
-        Age when IsOutdated; Age >= ?FRESH_MS -> check;
-        Age when Age >= ?REFRESH_MS, Freshness#freshness.asked_ms =:= none -> refresh;
-        _ -> none
+    case Freshness of
+        #freshness{check_at = At} when IsOutdated; Now >= At -> check;
+        #freshness{refresh_at = At, asked_ms = none} when Now >= At -> refresh;
+        #freshness{} -> none
     end;
 need(Now, #freshness{asked_ms = AskedMs}) when AskedMs =/= none, Now - AskedMs < ?LOST_MS ->
     none;
@@ -58,19 +66,42 @@ need(Now, #freshness{failed_ms = FailedMs}) ->
 
 %% @doc Returns a time before which {@link need/2} is `none', if the last check has succeeded.
 -spec good_until(freshness()) -> time().
-good_until(#freshness{failed_ms = none, confirmed_ms = Ms, changed_ms = ChangedMs}) when
+good_until(#freshness{failed_ms = none, confirmed_ms = Ms, changed_ms = ChangedMs} = Freshness) when
     is_integer(Ms), ChangedMs =:= none orelse ChangedMs < Ms
 ->
-    Ms + ?REFRESH_MS;
+    Freshness#freshness.refresh_at;
 good_until(_Freshness) ->
     none.
+
+%% @doc Returns when a token that was good at this time needs a check in the background.
+-spec refresh_at(GoodMs :: integer()) -> integer().
+refresh_at(GoodMs) ->
+    GoodMs + ?REFRESH_MS.
 
 %% @doc Notes that a statement which began at this time has found the token good.
 -spec confirmed(Ms :: integer(), freshness()) -> freshness().
 confirmed(Ms, #freshness{confirmed_ms = Later} = Freshness) when Later =/= none, Later > Ms ->
     Freshness;
 confirmed(Ms, #freshness{changed_ms = ChangedMs}) ->
-    #freshness{confirmed_ms = Ms, changed_ms = ChangedMs}.
+    #freshness{
+        confirmed_ms = Ms,
+        refresh_at = Ms + ?REFRESH_MS,
+        check_at = Ms + ?FRESH_MS,
+        changed_ms = ChangedMs
+    }.
+
+%% @doc Notes that no writer which signs has taken the token between these times.
+-spec vouched(AfterMs :: integer(), UntilMs :: integer(), freshness()) -> freshness().
+vouched(AfterMs, UntilMs, #freshness{confirmed_ms = Ms} = Freshness) when
+    is_integer(Ms), AfterMs < Ms, Ms < UntilMs
+->
+    Limit = Ms + holt_signature:kept_ms(),
+    Freshness#freshness{
+        refresh_at = min(UntilMs + ?REFRESH_MS, Limit - ?AHEAD_MS),
+        check_at = min(UntilMs + ?FRESH_MS, Limit)
+    };
+vouched(_AfterMs, _UntilMs, Freshness) ->
+    Freshness.
 
 -spec members_changed(Ms :: integer(), freshness()) -> freshness().
 members_changed(Ms, Freshness) ->

@@ -80,6 +80,7 @@
     | {report, holt_entity_courier:report()}
     | {mailbox, Calls :: non_neg_integer(), LastSentMs :: integer()}
     | {members_changed, Ms :: integer()}
+    | {vouched, AfterMs :: integer(), UntilMs :: integer()}
     | {hurry, [holt_entity_parking:waiting()]}
     | granted
     | queue_is_long
@@ -266,6 +267,8 @@ event({mailbox, Calls, LastSentMs}, #machine{pace = Pace, now = #now{ms = Now}} 
     Machine#machine{pace = holt_entity_pace:surveyed(Calls, LastSentMs, Now, Pace)};
 event({members_changed, Ms}, #machine{freshness = Freshness} = Machine) ->
     Machine#machine{freshness = holt_entity_freshness:members_changed(Ms, Freshness)};
+event({vouched, AfterMs, UntilMs}, #machine{freshness = Freshness} = Machine) ->
+    Machine#machine{freshness = holt_entity_freshness:vouched(AfterMs, UntilMs, Freshness)};
 event(audited, Machine) ->
     holt_entity_streams:audited(Machine);
 event(leaving, Machine) ->

@@ -9,7 +9,7 @@
 %% For entities
 -export([enter/4]).
 
--export_type([check/0, holder/0, refusal/0]).
+-export_type([check/0, holder/0, refusal/0, result/0]).
 
 %% How long a process waits for a gate that is pending, before its caller chooses again.
 -define(PENDING_MS, 200).
@@ -22,6 +22,10 @@
 %% `closed': this member takes no entities.  `pending': it is about to.  `not_first': it knows of
 %% a member that the caller does not.
 -type refusal() :: closed | pending | not_first.
+-type result() ::
+    {entered, holder(), holt_signature:standing() | none} | {taken, holder()} | refusal().
+-type gate() ::
+    {holt_entity_hosting:gate(), Host :: pid(), Leader :: pid(), holt_entity_witness:signatures()}.
 
 -spec new_table(config()) -> ok.
 new_table(#{host := Table}) ->
@@ -30,8 +34,9 @@ new_table(#{host := Table}) ->
 
 %% @doc Sets the gate of the calling host.
 -spec set(holt_entity_hosting:gate(), config()) -> ok.
-set(Gate, #{host := Table}) ->
-    true = ets:insert(Table, {gate, Gate, self(), group_leader()}),
+set(Gate, #{host := Table} = Config) ->
+    Signatures = holt_entity_witness:gate_changes(Gate, Config),
+    true = ets:insert(Table, {gate, Gate, self(), group_leader(), Signatures}),
     holt_wait:wake(Table, gate).
 
 %% @doc Returns everything about the members that a change of view may alter.  The registry and
@@ -42,25 +47,25 @@ view_id(#{name := Type, supervisor := Sup}) ->
 
 %% @doc A process that does not get `entered' has to exit with `shutdown', since it may have had
 %% the name for a moment.
--spec enter(config(), Id :: term(), check(), Caller :: node()) ->
-    {entered | taken, holder()} | refusal().
+-spec enter(config(), Id :: term(), check(), Caller :: node()) -> result().
 enter(#{host := Table} = Config, Id, Check, Caller) ->
     Try = fun() -> try_enter(if_met(Caller, read(Table)), Config, Id, Check) end,
     case holt_wait:until([{Table, gate}], Try, holt_deadline:new(?PENDING_MS), pending) of
-        {How, _Holder} = Result ->
-            _ =
-                How =:= entered andalso Check =/= {first, []} andalso
-                    holt_entity_settling:note_start(Config, Id),
+        {entered, _Holder, _Standing} = Result ->
+            _ = Check =:= {first, []} orelse holt_entity_settling:note_start(Config, Id),
+            ok = holt_entity_names:announce(Config, Check, Caller),
+            Result;
+        {taken, _Holder} = Result ->
             ok = holt_entity_names:announce(Config, Check, Caller),
             Result;
         Refusal ->
             Refusal
     end.
 
--spec read(Table :: atom()) -> {holt_entity_hosting:gate(), Host :: pid(), Leader :: pid()} | none.
+-spec read(Table :: atom()) -> gate() | none.
 read(Table) ->
     try ets:lookup(Table, gate) of
-        [{gate, Gate, Host, Leader}] -> {Gate, Host, Leader};
+        [{gate, Gate, Host, Leader, Signatures}] -> {Gate, Host, Leader, Signatures};
         [] -> none
     catch
         error:badarg -> none
@@ -68,20 +73,19 @@ read(Table) ->
 
 %% The caller may have met this member first.  Until this one has met the caller's, it may take
 %% itself for alone, and its empty map for complete.
--spec if_met(Caller :: node(), Gate) -> Gate when Gate :: tuple() | none.
-if_met(Caller, {{open, {Members, _Named, _HasQuorum}}, Host, Leader} = Gate) ->
+-spec if_met(Caller :: node(), Gate) -> Gate when Gate :: gate() | none.
+if_met(Caller, {{open, {Members, _Named, _HasQuorum}}, Host, Leader, _Signatures} = Gate) ->
     case lists:any(fun({{_, Node}, _, _, _}) -> Node =:= Caller end, Members) of
         true -> Gate;
-        false -> {pending, Host, Leader}
+        false -> {pending, Host, Leader, none}
     end;
 if_met(_Caller, Gate) ->
     Gate.
 
 %% A request that has waited out a freeze of this node would take the name from the entity's
 %% successor.
--spec try_enter(Gate :: tuple() | none, config(), Id :: term(), check()) ->
-    {entered | taken, holder()} | refusal() | again.
-try_enter({{open, ViewId}, Host, _Leader} = Gate, Config, Id, Check) ->
+-spec try_enter(gate() | none, config(), Id :: term(), check()) -> result() | again.
+try_enter({{open, ViewId}, Host, _Leader, _Signatures} = Gate, Config, Id, Check) ->
     case {holt_heartbeat:waking_ms(), view_id(Config)} of
         {0, ViewId} ->
             claim_if_first(Gate, Config, Id, Check);
@@ -91,39 +95,53 @@ try_enter({{open, ViewId}, Host, _Leader} = Gate, Config, Id, Check) ->
         {_Waking, _} ->
             pending
     end;
-try_enter({pending, _Host, _Leader}, _Config, _Id, _Check) ->
+try_enter({pending, _Host, _Leader, _Signatures}, _Config, _Id, _Check) ->
     again;
 try_enter(_ClosedOrNone, _Config, _Id, _Check) ->
     closed.
 
--spec claim_if_first(Gate :: tuple(), config(), Id :: term(), check()) ->
-    {entered | taken, holder()} | refusal().
+-spec claim_if_first(gate(), config(), Id :: term(), check()) -> result().
 claim_if_first(Gate, Config, Id, any) ->
-    claim(Gate, Config, Id);
-claim_if_first(Gate, #{supervisor := Sup} = Config, Id, {first, Skipped}) ->
+    claim(Gate, Config, Id, any);
+claim_if_first(Gate, #{supervisor := Sup} = Config, Id, {first, Skipped} = Check) ->
     case holt_distribution:in_line(Sup, Id, Skipped) of
-        {ok, {Sup, Node}} when Node =:= node() -> claim(Gate, Config, Id);
+        {ok, {Sup, Node}} when Node =:= node() -> claim(Gate, Config, Id, Check);
         _ -> not_first
     end.
 
--spec claim(Gate :: tuple(), config(), Id :: term()) -> {entered | taken, holder()} | refusal().
-claim(Gate, #{name := Type} = Config, Id) ->
+-spec claim(gate(), config(), Id :: term(), check()) -> result().
+claim({_Open, _Host, _Leader, Signatures} = Gate, #{name := Type} = Config, Id, Check) ->
     case holt_nif:claim(Type, Id, <<>>, self(), new) of
-        {ok, Actor, Seq} -> confirm(Gate, {self(), Actor, Seq}, Config);
-        {error, {already_registered, _}} -> holder(holt_nif:locate(Type, Id));
-        _StoppedOrNoQuorum -> closed
+        {ok, Actor, Seq} ->
+            Standing = standing(Signatures, Config, Id, Check, Seq),
+            confirm(Gate, {entered, {self(), Actor, Seq}, Standing}, Config);
+        {error, {already_registered, _}} ->
+            holder(holt_nif:locate(Type, Id));
+        _StoppedOrNoQuorum ->
+            closed
+    end.
+
+-spec standing(holt_entity_witness:signatures(), config(), Id :: term(), check(), holt_nif:seq()) ->
+    holt_signature:standing() | none.
+standing(none, _Config, _Id, _Check, _Seq) ->
+    none;
+standing({First, Other}, #{supervisor := Sup}, Id, Check, Seq) ->
+    case Check =:= {first, []} orelse holt_nif:child_line(Sup, Id, 1) =:= [{Sup, node()}] of
+        true -> {First, Seq};
+        false -> {Other, Seq}
     end.
 
 %% The process takes its name and link, and then looks again.  A peer that synchronizes, or a host
 %% that evicts, does the reverse.  So one of the two sees the other.
--spec confirm(Gate :: tuple(), holder(), config()) -> {entered, holder()} | pending.
-confirm({{open, ViewId}, Host, Leader} = Gate, Holder, #{name := Type, host := Table} = Config) ->
+-spec confirm(gate(), Entered :: result(), config()) -> result().
+confirm({{open, ViewId}, Host, Leader, _Signatures} = Gate, Entered, Config) ->
+    #{name := Type, host := Table} = Config,
     true = link(Host),
     case read(Table) =:= Gate andalso view_id(Config) =:= ViewId of
         true ->
             true = group_leader(Leader, self()),
             _ = put('$ancestors', [Host, Type]),
-            {entered, Holder};
+            Entered;
         false ->
             pending
     end.

@@ -40,11 +40,22 @@ run(Handle, delete, Calls) -> delete(Handle, Calls).
 %% The copy that was about to fill it is fenced either way.
 -spec acquire(handle(), [call()]) -> [acquired()].
 acquire(#{placeholder := Blank} = Handle, Calls) ->
-    Found = unless_hidden(Handle, find(Handle, acquire, [[Key] || [Key, none] <- Calls])),
+    Take = fun() -> find(Handle, acquire, [[Key] || [Key, none] <- Calls]) end,
+    Found = unless_hidden(Handle, take_over(Handle, Take)),
     Placeholders = [[Key, Token] || {Key, [Token, Data]} <- maps:to_list(Found), Data =:= Blank],
     Removed = maps:map(fun(_Key, Row) -> removed(Row) end, find(Handle, delete, Placeholders)),
     Results = maps:merge(Found, Removed),
     [acquired(map_get(Key, Results)) || [Key, none] <- Calls].
+
+%% A row that no signature covers must not be used.
+-spec take_over(handle(), fun(() -> Found)) -> Found when Found :: #{key() => found()}.
+take_over(Handle, Take) ->
+    Found = holt_postgres_signer:renew_during(Take, Handle),
+    HasTaken = lists:any(fun erlang:is_list/1, maps:values(Found)),
+    case HasTaken andalso holt_postgres_signer:cover(Handle) of
+        {error, _} = Error -> maps:from_keys(maps:keys(Found), Error);
+        _CoveredOrNeedless -> Found
+    end.
 
 %% The empty key shows that row-level security is on.
 -spec unless_hidden(handle(), Found) -> Found when Found :: #{key() => found()}.
@@ -141,16 +152,21 @@ deleted(Result) -> Result.
 %%--------------------------------------------------------------------
 %% Writing
 
-%% A placeholder that is in the way may be this insert's own, or a late one.  Taking it over with a
-%% new token fences any other copy that was about to fill it.
 -spec reserve(handle(), [key()]) -> #{key() => token()}.
 reserve(_Handle, []) ->
     #{};
-reserve(#{placeholder := Data, placeholder_due := DueAfter} = Handle, Keys) ->
+reserve(Handle, Keys) ->
+    Reserved = take_over(Handle, fun() -> put_placeholders(Handle, Keys) end),
+    maps:map(fun(_Key, Found) -> token(Found) end, Reserved).
+
+%% A placeholder that is in the way may be this insert's own, or a late one.  Taking it over with a
+%% new token fences any other copy that was about to fill it.
+-spec put_placeholders(handle(), [key(), ...]) -> #{key() => found()}.
+put_placeholders(#{placeholder := Data, placeholder_due := DueAfter} = Handle, Keys) ->
     Due = DueAfter(os:system_time(millisecond)),
     Inserted = find(Handle, insert, [[Key, Data, Due] || Key <- Keys]),
     Taken = find(Handle, reclaim, [[Key, Data] || Key <- Keys, map_get(Key, Inserted) =:= missing]),
-    maps:map(fun(_Key, Found) -> token(Found) end, maps:merge(Inserted, Taken)).
+    maps:merge(Inserted, Taken).
 
 -spec token(found()) -> token().
 token([Token]) when is_integer(Token) -> {ok, Token};
@@ -255,8 +271,28 @@ narrowing(Keys, Reason) ->
 query(Handle, Name, Rows) when Name =:= insert; Name =:= {shared, insert} ->
     {Size, Values} = holt_postgres_sql:padded(Rows),
     holt_postgres_facts:take(holt_postgres_query:send(Handle, {Name, Size}, Values), [Handle]);
+query(#{signing := {_, _}} = Handle, token, Rows) ->
+    Kinds = lists:usort([Kind || [Kind, _Key] <- Rows]),
+    {Size, Values} = holt_postgres_sql:padded(Rows),
+    case lists:all(fun(Kind) -> holt_postgres_witness:is_recent(Handle, Kind) end, Kinds) of
+        true -> holt_postgres_query:send(Handle, {token, Size}, Values);
+        false -> tokens_and_signatures(Handle, Kinds, Size, Values)
+    end;
 query(Handle, Name, [Row]) ->
     holt_postgres_query:with_growing_token(Handle, {Name, 1}, Row);
 query(Handle, Name, Rows) ->
     {Size, Values} = holt_postgres_sql:padded(Rows),
     holt_postgres_query:send(Handle, {Name, Size}, Values).
+
+-spec tokens_and_signatures(handle(), Kinds :: [binary()], Size :: pos_integer(), [binary()]) ->
+    holt_postgres_query:result().
+tokens_and_signatures(Handle, Kinds, Size, Values) ->
+    Began = holt_deadline:now_ms(),
+    case holt_postgres_query:send(Handle, {token_and_signatures, Size}, Values) of
+        {ok, Rows} ->
+            Signatures = [{Ms, Signature} || [<<>>, Signature, Ms] <- Rows],
+            ok = holt_postgres_witness:note(Handle, Kinds, Began, Signatures),
+            {ok, [Row || [Kind | _] = Row <- Rows, Kind =/= <<>>]};
+        {error, Reason} ->
+            {error, Reason}
+    end.

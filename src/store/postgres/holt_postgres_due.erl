@@ -1,9 +1,13 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Finds the due rows of several entity types in one table, with one statement.
+%% @doc Finds the due rows of several entity types in one table, with one statement.  That
+%% also reads the signatures.
 -module(holt_postgres_due).
 
 -export([find/4]).
+
+%% The number of the rows that belong to no search.
+-define(SIGNATURES, -1).
 
 -type search() :: {holt_postgres_query:handle(), After :: holt_store:alarm()}.
 
@@ -14,10 +18,13 @@ find(Handle, Searches, Now, Max) ->
     Numbered = lists:enumerate(Searches),
     Given = [[Number, Kind, Due, Key] || {Number, {#{kind := Kind}, {Due, Key}}} <- Numbered],
     {Size, Values} = holt_postgres_sql:padded(Given),
+    Began = holt_deadline:now_ms(),
     Result = holt_postgres_query:send(Handle, {due, Size}, [Now | Values] ++ [Max]),
     case holt_postgres_facts:take(Result, [Searched || {Searched, _} <- Searches]) of
         {ok, Rows} ->
             Pages = maps:groups_from_list(fun erlang:hd/1, fun alarm/1, Rows),
+            Kinds = lists:usort([Kind || [_Number, Kind | _] <- Given]),
+            ok = holt_postgres_witness:note(Handle, Kinds, Began, maps:get(?SIGNATURES, Pages, [])),
             {ok, [lists:sort(maps:get(Number, Pages, [])) || {Number, _} <- Numbered]};
         {error, Reason} ->
             {error, Reason}

@@ -12,6 +12,9 @@
     %% Whether that function may send a statement more than once.
     resends := boolean(),
     facts := holt_postgres_facts:facts(),
+    %% Is equal for the handles with one query function and table.
+    scope := binary(),
+    signing := holt_postgres_signer:signing(),
     is_sandbox => true,
     kind := binary(),
     placeholder := binary(),

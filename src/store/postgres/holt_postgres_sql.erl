@@ -25,6 +25,11 @@
 -define(ROW, " WHERE kind = $1 AND key = $2").
 -define(GIVEN_ROW, " WHERE kind = given.kind AND key = given.key").
 -define(LEASE_ROW, " WHERE kind = $1 AND key = given.key").
+%% The planner cannot see the bounds of the keys, and so uses the index even if signatures were most
+%% of the table when it was last analysed.
+-define(SIGNATURE_ROWS,
+    " WHERE kind = '$holt_nodes' AND key > (SELECT ''::bytea) AND key < (SELECT 'z'::bytea)"
+).
 -define(INDEX, [{"id", "text"}, {"fields", "text"}]).
 -define(FROM_NOW(Parameter), "clock_timestamp() + " Parameter "::bigint * interval '1 ms'").
 
@@ -47,7 +52,8 @@ build(Table) ->
     Writes = [acquire, insert, reclaim, update, update_indexed, delete],
     Many = [
         {{Name, Size}, for_many(Name, Size, Table)}
-     || Name <- [token, due, pollers, reindex | Writes], Size <- ?SIZES
+     || Name <- [token, token_and_signatures, due, pollers, sign, reindex | Writes],
+        Size <- ?SIZES
     ],
     Shared = [
         {{{shared, Name}, Size}, for_many(Name, {Size, has_no_row_trigger(Table)}, Table)}
@@ -171,6 +177,11 @@ for_many(reindex, Size, Table) ->
     ];
 for_many(token, Size, Table) ->
     [given_rows([], Size), " ", tokens(Table)];
+%% The signatures have the empty kind.
+for_many(token_and_signatures, Size, Table) ->
+    [for_many(token, Size, Table), " UNION ALL SELECT '', data, ms FROM ", signatures(Table)];
+for_many(sign, Size, Table) ->
+    sign(Size, Table);
 for_many(delete, Size, Table) ->
     [
         given_rows([{"token", "bigint"}], Size),
@@ -196,7 +207,7 @@ for_many(pollers, Size, Table) ->
         " SELECT key FROM ours"
     ];
 %% The first parameter is the time, and the last the size of a page.  The row numbered 0 carries the
-%% facts when nothing is due.
+%% facts when nothing is due, and those numbered -1 are the signatures.
 for_many(due, Size, Table) ->
     Columns = [{"search", "bigint"}, {"kind", "text"}, {"due", "bigint"}, {"key", "bytea"}],
     [
@@ -205,7 +216,50 @@ for_many(due, Size, Table) ->
         [" (SELECT search, page.* FROM given, LATERAL (SELECT due_ms, key FROM ", Table],
         " WHERE kind = given.kind AND due_ms <= $1 AND (due_ms, key) > (given.due, given.key)",
         [" ORDER BY due_ms, key LIMIT $", integer_to_list(2 + Size * length(Columns)), ") AS page"],
-        " WHERE search > 0 UNION ALL SELECT 0, 0, '') AS pages"
+        " WHERE search > 0 UNION ALL SELECT 0, 0, ''",
+        [" UNION ALL SELECT -1, ms, data FROM ", signatures(Table), ") AS pages"]
+    ].
+
+%% Each signature comes with the time that it has left.  A policy may hide signatures, or keep a role
+%% from writing one, and so counts as an unknown signature that is valid now.
+-spec signatures(Table :: binary()) -> iodata().
+signatures(Table) ->
+    [
+        "(SELECT data, (extract(epoch FROM lease_until - now()) * 1000)::bigint + 2 AS ms",
+        [" FROM ", Table, ?SIGNATURE_ROWS " AND ", is_kept()],
+        [" UNION ALL SELECT '', 0 FROM pg_policy WHERE polrelid = '", Table, "'::regclass"],
+        [" UNION ALL SELECT '', 0 WHERE row_security_active('", Table, "'::regclass)) AS signed"]
+    ].
+
+-spec is_kept() -> iodata().
+is_kept() ->
+    ["lease_until > now() - interval '", integer_to_list(holt_signature:kept_ms()), " ms'"].
+
+%% A signature goes into its earlier row, or else into one that is no longer read, or else into a
+%% new one.  So the statement waits for no lock, deletes nothing, and seldom writes to an index.
+-spec sign(size(), Table :: binary()) -> iodata().
+sign(Size, Table) ->
+    Until = ["clock_timestamp() + interval '", integer_to_list(holt_signature:valid_ms()), " ms'"],
+    Earlier = lock(Table, [?SIGNATURE_ROWS " AND data = given.data AND ", is_kept(), " LIMIT 1"]),
+    Needed = " LIMIT (SELECT count(*) FROM others)",
+    Spare = lock(Table, [?SIGNATURE_ROWS " AND NOT ", is_kept(), Needed]),
+    [
+        given(1, [{"data", "bytea"}], Size),
+        [", known AS (SELECT * FROM given LEFT JOIN LATERAL (", Earlier, ") AS own (part, place)"],
+        " ON true WHERE data <> '')",
+        ", others AS (SELECT data, row_number() OVER () AS n FROM known WHERE place IS NULL)",
+        ", spare AS (SELECT *, row_number() OVER () AS n",
+        [" FROM (", Spare, ") AS unread (part, place))"],
+        ", free AS (TABLE known",
+        " UNION ALL SELECT data, part, place FROM others JOIN spare USING (n))",
+        [", renewed AS (UPDATE ", Table, " AS stored SET lease_until = ", Until],
+        [", data = free.data FROM free", ?SIGNATURE_ROWS],
+        " AND stored.tableoid = free.part AND stored.ctid = free.place RETURNING free.data)",
+        [", added AS (INSERT INTO ", Table, " (kind, key, data, lease_until)"],
+        " SELECT '$holt_nodes', timestamptz_send(clock_timestamp()) || int4send(pg_backend_pid())",
+        [" || int8send(row_number() OVER ()), data, ", Until],
+        " FROM known WHERE data NOT IN (TABLE renewed) RETURNING data)",
+        " SELECT 1::bigint FROM (TABLE renewed UNION ALL TABLE added) AS signed"
     ].
 
 %% One row needs no join, whose planning would slow down a lone save with a driver that prepares

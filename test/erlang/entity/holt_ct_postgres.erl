@@ -5,7 +5,7 @@
 -export([start/0, start/1, stop/1, crash/1, recover/1, store/1, pool/1, sql/2, sql/3]).
 -export([connect/1, execute/3]).
 -export([start_pool/1, query/2, fault/1, read_only/1, take_over/4]).
--export([is_poll/1, is_lease/1, is_health_check/1, is_probe/1, is_upkeep/1]).
+-export([is_poll/1, is_lease/1, is_health_check/1, is_probe/1, is_signature/1, is_upkeep/1]).
 
 -define(CONNECTIONS, 10).
 
@@ -106,7 +106,10 @@ is_health_check(Sql) ->
     binary:match(Sql, <<"transaction_read_only">>) =/= nomatch.
 
 is_upkeep(Sql) ->
-    is_lease(Sql) orelse is_health_check(Sql) orelse is_probe(Sql).
+    is_lease(Sql) orelse is_health_check(Sql) orelse is_probe(Sql) orelse is_signature(Sql).
+
+is_signature(Sql) ->
+    binary:match(Sql, <<"TABLE renewed">>) =/= nomatch.
 
 is_probe(Sql) ->
     Parts = [<<"lease_until = now()">>, <<"pg_is_in_recovery">>, <<"lease_until < now()">>],

@@ -26,7 +26,7 @@
 -define(SQL_FAULTS, [freeze, store, slow, outage, second_copy, constraint]).
 -define(FOCUSES, [
     batches, batches, streams, streams, outage, backlog, senders, parting, herd, hot,
-    alarms, erasure, constraint, failing, queued, waiting, deploys
+    alarms, erasure, constraint, failing, queued, waiting, deploys, readers, readers
 ]).
 
 %% Returns `ok', or a seed that fails and why.
@@ -363,6 +363,24 @@ focus(constraint, Settings) ->
         depth := between(0, 1),
         load_ms := 20,
         faults := [constraint]
+    };
+%% Copies that stay active and are seldom called, beside others that write.
+focus(readers, #{config := Config, faults := Faults} = Settings) ->
+    LoadMs = one_of([20000, 60000, 200000]),
+    Settings#{
+        config := Config#{idle_ms := 120000, expire_ms := infinity, sandbox := false},
+        load := [call],
+        acts := between(20, 40),
+        entities := between(1, 2),
+        depth := 0,
+        changes := 30,
+        alarms := 0,
+        defers := 0,
+        operator := none,
+        load_ms := LoadMs,
+        faults_ms := LoadMs + 100,
+        faults := [second_copy | Faults -- [members]],
+        rate := 20
     };
 focus(none, Settings) ->
     Settings.

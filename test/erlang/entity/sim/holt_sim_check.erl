@@ -6,7 +6,8 @@
 %% holt_sim_replies about replies, holt_sim_casts about casts, holt_sim_overload about refusals,
 %% holt_sim_alarms about late alarms, holt_sim_schedule about their order, holt_sim_places about
 %% `concurrency', holt_sim_erasure about discarded casts, holt_sim_pauses about the pauses after
-%% failures, holt_sim_wakes about the poller, and holt_sim_jobs about the writer's repeats.
+%% failures, holt_sim_wakes about the poller, holt_sim_signatures about stale reads, and
+%% holt_sim_jobs about the writer's repeats.
 -module(holt_sim_check).
 
 -export([begins/2, runs/3, ran/2, stepped/3, rests/1, unfinished/0, is_full/0]).

@@ -58,7 +58,8 @@ has_given_up(Node, {Whom, _, _} = Outage) ->
 
 %% A first save is two statements, between which its node can freeze.
 statement(save, Jobs, Process, Finish) ->
-    Keys = [Key || {_, [Key, 0 | _]} <- Jobs],
+    First = [Job || {_, [_Key, 0 | _]} = Job <- Jobs],
+    Keys = [Key || {_, [Key | _]} <- First],
     Reserve = fun() -> maps:from_list([{Key, reserve(Key, Process)} || Key <- Keys]) end,
     Update = fun
         ({_, #{} = Reserved}) ->
@@ -68,15 +69,37 @@ statement(save, Jobs, Process, Finish) ->
     end,
     case Keys of
         [] -> Update({ok, #{}});
-        _ -> sql(save, Reserve, Process, Update)
+        _ -> sql(save, Reserve, Process, covered(First, Process, Update))
     end;
 statement(delete, Jobs, Process, Finish) ->
     write(fun delete/2, Jobs, Process, Finish);
 statement(Operation, Jobs, Process, Finish) ->
     Run = fun() -> [read(Operation, Job, Call) || {Job, Call} <- Jobs] end,
-    sql(Operation, Run, Process, fun
+    Answer = fun
         ({_, Results}) -> Finish(Results);
         (Failure) -> Finish([failure(Failure) || _ <- Jobs])
+    end,
+    Takeovers = [Job || Operation =:= acquire, Job <- Jobs],
+    sql(Operation, Run, Process, covered(Takeovers, Process, Answer)).
+
+%% As in holt_postgres_signer, the answer to a takeover waits for the signatures that have ended.
+%% Those are written beside the takeover, unless a fault comes between.
+covered(Jobs, {Node, _} = Process, Then) ->
+    Copies = [Copy || {{Copy, _}, _Call} <- Jobs],
+    holt_sim:is_troubled(store) orelse outage(Node) =/= none orelse
+        holt_sim_signatures:renew(Copies, Node),
+    fun(Answer) ->
+        case is_tuple(Answer) andalso holt_sim_signatures:uncovered(Copies, Node) of
+            [_ | _] = Signatures -> sign(Signatures, Process, Answer, Then);
+            _CoveredOrFailed -> Then(Answer)
+        end
+    end.
+
+sign(Signatures, {Node, _} = Process, Answer, Then) ->
+    Began = holt_sim:now(),
+    sql(sign, fun() -> holt_sim_signatures:store(Signatures) end, Process, fun
+        ({_, ok}) -> holt_sim_signatures:signed(Signatures, Began, Node), Then(Answer);
+        (Failure) -> Then(Failure)
     end).
 
 with_token({{Copy, _} = Job, [Key, 0, Data, Due]}, Reserved) ->
@@ -201,20 +224,22 @@ read(acquire, {Copy, _}, [Key, none]) ->
 read(renew, Job, [Key, Token, none]) ->
     fenced(Job, Key, Token, fun() -> ok end).
 
-save(Job, [Key, Token, Data, Due]) ->
+save({Copy, _} = Job, [Key, Token, Data, Due]) ->
     fenced(Job, Key, Token, fun() ->
         case holt_sim_constraint:rejects(Data) of
             true ->
                 {rejected, holt_sim_constraint:reason()};
             false ->
+                holt_sim_signatures:written(Copy),
                 holt_sim_states:carried_in(Job, Data),
                 holt_sim_states:written(Job, Data, Due),
                 {ok, put_row(Key, Data, Due)}
         end
     end).
 
-delete(Job, [Key, Token]) ->
+delete({Copy, _} = Job, [Key, Token]) ->
     fenced(Job, Key, Token, fun() ->
+        Token =:= 0 orelse holt_sim_signatures:written(Copy),
         holt_sim_states:written(Job, none, none),
         update(rows, #{}, fun(Rows) -> maps:remove(Key, Rows) end)
     end).
