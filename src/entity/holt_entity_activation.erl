@@ -4,7 +4,7 @@
 %% and spawns the process there.  The member may refuse ({@link holt_entity_gate}).
 -module(holt_entity_activation).
 
--export([new/0, here/5, on_this_node/2, await_name/3, elsewhere/3, older_members/3, child/2]).
+-export([new/0, for_call/0, here/5, on_this_node/2, await_name/3, elsewhere/3, older_members/3, child/2]).
 
 -export_type([attempts/0, result/0, failure/0]).
 
@@ -21,7 +21,8 @@
     %% Until then the caller waits for the views to agree.  Afterwards it goes by its own, and
     %% passes over the members that have refused.
     patient_until = none :: holt_deadline:deadline() | none,
-    refusers = [] :: [holt_nif:member()]
+    refusers = [] :: [holt_nif:member()],
+    is_for_call = false :: boolean()
 }).
 
 -opaque attempts() :: #attempts{}.
@@ -33,6 +34,12 @@
 -spec new() -> attempts().
 new() ->
     #attempts{}.
+
+%% @doc Has an entity on another node begin its load at once.  Such an entity does not wait long for
+%% its call, so this is only for a call's first activation.
+-spec for_call() -> attempts().
+for_call() ->
+    #attempts{is_for_call = true}.
 
 %% @doc Finds or starts an entity through this node's instance of the type.
 -spec here(module(), Id :: term(), Avoided, attempts(), holt_deadline:deadline()) -> result() when
@@ -69,7 +76,7 @@ activate(Config, Id, Avoided, #attempts{patient_until = Until} = Attempts, Deadl
     case choose(Config, Id, Skipped, Deadline) of
         {ok, Member} ->
             Check = check(IsPatient, Config, Skipped),
-            answered(start(Member, Config, Id, Check, Deadline), Member, Attempts);
+            answered(start(Member, Config, Id, Check, Attempts, Deadline), Member, Attempts);
         {error, no_node_available} when Skipped =/= Avoided ->
             {refused, Attempts#attempts{refusers = []}};
         {error, no_quorum} ->
@@ -129,47 +136,72 @@ check(true, #{placement := hash, supervisor := Sup}, Skipped) ->
 check(_IsPatient, _Config, _Skipped) ->
     any.
 
--spec start(holt_nif:member(), config(), term(), holt_entity_gate:check(), integer()) -> answer().
-start({_, Node}, #{name := Type}, Id, Check, Deadline) ->
-    case holt_remote:is_linked(Node) of
-        true -> spawn_on(Node, Type, Id, Check, Deadline);
-        false -> closed
+-spec start(holt_nif:member(), config(), term(), holt_entity_gate:check(), attempts(), integer()) ->
+    answer().
+start({_, Node}, #{name := Type}, Id, Check, _Attempts, Deadline) when Node =:= node() ->
+    spawn_on(Node, Type, Id, Check, none, Deadline);
+start({_, Node}, #{name := Type}, Id, Check, Attempts, Deadline) ->
+    case {holt_remote:is_linked(Node), holt_release:is_before(Node, 7)} of
+        {true, false} -> spawn_on(Node, Type, Id, Check, call_ms(Attempts, Deadline), Deadline);
+        {true, true} -> spawn_on_older(Node, Type, Id, Check, Deadline);
+        {false, _} -> closed
     end.
 
--spec spawn_on(node(), module(), term(), holt_entity_gate:check(), holt_deadline:deadline()) ->
-    answer().
-spawn_on(Node, Type, Id, Check, Deadline) ->
-    Alias = alias([reply]),
-    Options = [{monitor, [{tag, Alias}]}, {reply_tag, Alias}, {reply, error_only}],
-    Arguments = [Type, Id, Check, Alias],
-    Request = spawn_request(Node, holt_entity_server, activate, Arguments, Options),
-    Answer = await_answer(Alias, Node, Deadline),
-    _ = spawn_request_abandon(Request) orelse demonitor(Request),
-    _ = unalias(Alias),
-    ok = flush(Alias),
-    Answer.
+-spec call_ms(attempts(), holt_deadline:deadline()) -> holt_entity_server:call_ms().
+call_ms(#attempts{is_for_call = true}, Deadline) -> holt_deadline:left(Deadline);
+call_ms(_Attempts, _Deadline) -> none.
 
--spec await_answer(Alias :: reference(), node(), holt_deadline:deadline()) -> answer().
-await_answer(Alias, Node, Deadline) ->
+-spec spawn_on(node(), module(), term(), holt_entity_gate:check(), CallMs, integer()) ->
+    answer()
+when
+    CallMs :: holt_entity_server:call_ms().
+spawn_on(Node, Type, Id, Check, CallMs, Deadline) ->
+    Tag = make_ref(),
+    Arguments = [Type, Id, Check, node(), CallMs],
+    Request = spawn_request(Node, holt_entity_server, activate, Arguments, options(Tag)),
+    await_answer(Tag, Request, Node, Deadline).
+
+-spec spawn_on_older(node(), module(), term(), holt_entity_gate:check(), integer()) -> answer().
+spawn_on_older(Node, Type, Id, Check, Deadline) ->
+    Alias = alias([reply]),
+    Arguments = [Type, Id, Check, Alias],
+    Request = spawn_request(Node, holt_entity_server, activate, Arguments, options(Alias)),
+    await_answer(Alias, Request, Node, Deadline).
+
+-spec options(Tag :: reference()) -> [tuple()].
+options(Tag) ->
+    [{monitor, [{tag, Tag}]}, {reply_tag, Tag}, {reply, error_only}].
+
+-spec await_answer(Tag :: reference(), Request :: reference(), node(), holt_deadline:deadline()) ->
+    answer().
+await_answer(Tag, Request, Node, Deadline) ->
     receive
-        {Alias, Answer} -> reachable(Answer);
-        {Alias, _, error, system_limit} -> {error, system_limit};
-        {Alias, _, error, _NoConnection} -> closed;
-        {Alias, _, process, _, _Exit} -> closed
+        {Tag, _, process, _, {answer, Answer}} -> reachable(Answer);
+        {Tag, Answer} -> abandon(Tag, Request, reachable(Answer));
+        {Tag, _, error, system_limit} -> abandon(Tag, Request, {error, system_limit});
+        {Tag, _, error, _NoConnection} -> abandon(Tag, Request, closed);
+        {Tag, _, process, _, _Exit} -> abandon(Tag, Request, closed)
     after min(?SILENT_MS, holt_deadline:left(Deadline)) ->
         case {holt_deadline:left(Deadline), holt_remote:is_linked(Node)} of
-            {0, _} -> {exit, timeout};
-            {_, true} -> await_answer(Alias, Node, Deadline);
-            {_, false} -> closed
+            {0, _} -> abandon(Tag, Request, {exit, timeout});
+            {_, true} -> await_answer(Tag, Request, Node, Deadline);
+            {_, false} -> abandon(Tag, Request, closed)
         end
     end.
 
--spec flush(Alias :: reference()) -> ok.
-flush(Alias) ->
+-spec abandon(Tag :: reference(), Request :: reference(), answer()) -> answer().
+abandon(Tag, Request, Answer) ->
+    _ = spawn_request_abandon(Request) orelse demonitor(Request),
+    _ = unalias(Tag),
+    ok = flush(Tag),
+    Answer.
+
+-spec flush(Tag :: reference()) -> ok.
+flush(Tag) ->
     receive
-        {Alias, _} -> flush(Alias);
-        {Alias, _, _, _} -> flush(Alias);
-        {Alias, _, _, _, _} -> flush(Alias)
+        {Tag, _} -> flush(Tag);
+        {Tag, _, _, _} -> flush(Tag);
+        {Tag, _, _, _, _} -> flush(Tag)
     after 0 -> ok
     end.
 
@@ -189,7 +221,7 @@ reachable(Refusal) ->
 on_this_node(Type, Id) ->
     Deadline = holt_deadline:new(?ASK_MS),
     Try = fun() ->
-        case spawn_on(node(), Type, Id, any, Deadline) of
+        case spawn_on(node(), Type, Id, any, none, Deadline) of
             {ok, {Pid, _Actor, _Seq}} -> {ok, Pid};
             pending -> again;
             _ClosedOrLate -> {error, not_ready}

@@ -13,14 +13,14 @@
 %% For the sandbox
 -export([clock_moved/1, finish_saves/1]).
 %% For holt_entity_activation
--export([activate/4, start/2, start_link/2]).
+-export([activate/4, activate/5, start/2, start_link/2]).
 %% For proc_lib
--export([become/5]).
+-export([become/6]).
 %% For holt_entity_loop
 -export([serve/2, next/1, terminate/2, config/1, value/1, restore/1, replace/2]).
 -export([debug/1, set_debug/2]).
 
--export_type([server/0]).
+-export_type([server/0, call_ms/0]).
 
 -include("core/holt_entity.hrl").
 -include("../store/core/holt_writer.hrl").
@@ -73,6 +73,7 @@
 }).
 
 -type event() :: holt_entity_machine:event().
+-type call_ms() :: non_neg_integer() | none.
 -opaque server() :: #data{}.
 
 %% @doc Passivates an entity that belongs on another node, unless a caller waits for its reply.
@@ -100,21 +101,30 @@ finish_saves(Pid) ->
     Pid ! {?MODULE, finish_saves},
     ok.
 
-%% @doc Starts an entity, and tells the caller which process has the name.  Runs in a process that
-%% the caller has spawned, which stands between the two: libraries look values up in the
-%% dictionaries of a process's parents, and an entity serves every caller.
+%% @doc Starts an entity, and exits with `{answer, _}', which says what process has the name.  With
+%% `CallMs', a call with that timeout is to follow.
+%%
+%% Runs in a process that the caller has spawned, which stands between the two: libraries look
+%% values up in the dictionaries of a process's parents, and an entity serves every caller.
+-spec activate(module(), Id :: term(), holt_entity_gate:check(), Caller :: node(), call_ms()) ->
+    no_return().
+activate(Name, Id, Check, Caller, CallMs) ->
+    exit({answer, spawn_entity([Name, Id, Check, Caller, CallMs, self()])}).
+
+%% @doc Like {@link activate/5} for release 0.6.0, which takes the answer as a message.
 -spec activate(module(), Id :: term(), holt_entity_gate:check(), Caller :: reference()) -> ok.
 activate(Name, Id, Check, Caller) ->
-    Arguments = [Name, Id, Check, node(Caller), self()],
+    Caller ! {Caller, spawn_entity([Name, Id, Check, node(Caller), none, self()])},
+    ok.
+
+-spec spawn_entity(Arguments :: [term()]) ->
+    {ok, holt_entity_gate:holder()} | holt_entity_gate:refusal() | {error, system_limit}.
+spawn_entity(Arguments) ->
     Options = [monitor, {min_heap_size, ?FIRST_HEAP_WORDS}],
     try proc_lib:spawn_opt(?MODULE, become, Arguments, Options) of
-        {Pid, Monitor} ->
-            Caller ! {Caller, await_answer(Pid, Monitor)},
-            ok
+        {Pid, Monitor} -> await_answer(Pid, Monitor)
     catch
-        error:system_limit ->
-            Caller ! {Caller, {error, system_limit}},
-            ok
+        error:system_limit -> {error, system_limit}
     end.
 
 -spec await_answer(pid(), Monitor :: reference()) ->
@@ -126,9 +136,8 @@ await_answer(Pid, Monitor) ->
     end.
 
 %% @private
--spec become(module(), Id :: term(), holt_entity_gate:check(), Caller :: node(), Parent :: pid()) ->
-    no_return().
-become(Name, Id, Check, Caller, Parent) ->
+-spec become(module(), term(), holt_entity_gate:check(), node(), call_ms(), pid()) -> no_return().
+become(Name, Id, Check, Caller, CallMs, Parent) ->
     _ = process_flag(trap_exit, true),
     %% Only the first heap is large.
     _ = process_flag(min_heap_size, element(2, erlang:system_info(min_heap_size))),
@@ -138,7 +147,7 @@ become(Name, Id, Check, Caller, Parent) ->
         {entered, Holder, Standing} ->
             Parent ! {self(), {ok, Holder}},
             [Host | _] = get('$ancestors'),
-            holt_entity_loop:enter(Host, init(Name, Id, Standing, ChangedMs));
+            holt_entity_loop:enter(Host, expect(CallMs, init(Name, Id, Standing, ChangedMs)));
         {taken, Holder} ->
             refuse(Parent, {ok, Holder});
         Refusal ->
@@ -200,6 +209,14 @@ init(Name, Id, Standing, ChangedMs) ->
         consult_at = holt_entity_freshness:refresh_at(Ms)
     },
     execute(Effects, Data).
+
+-spec expect(call_ms(), #data{}) -> #data{}.
+expect(none, Data) ->
+    Data;
+expect(Ms, Before) ->
+    #data{load = Load} = Data = with_load(Before),
+    Call = #request{operation = {call, unknown}, origin = call, class = call, ms = Ms, load = Load},
+    step({expected, Call}, Data).
 
 %%--------------------------------------------------------------------
 %% For the loop

@@ -54,7 +54,7 @@
     clock = none :: {pid(), OffsetMs :: integer()} | none,
     %% A process that has exited without handling the request.
     gone = none :: pid() | none,
-    attempts = holt_entity_activation:new() :: holt_entity_activation:attempts(),
+    attempts = none :: holt_entity_activation:attempts() | none,
     %% The entity that this request has activated, whose name this node may not show yet.
     activated = none :: {holt_entity_gate:holder(), holt_deadline:deadline()} | none,
     %% Members whose code is older than the entity's stored state.
@@ -233,6 +233,13 @@ absent({no_clock, Pid}, _Entity, Request, Deadline) ->
     send(Pid, Request, Deadline);
 absent(passive, _Entity, #request{operation = stop}, _Deadline) ->
     {done, {ok, none}};
+absent(passive, Entity, #request{attempts = none, operation = Operation} = Request, Deadline) ->
+    Attempts =
+        case Operation of
+            {call, _} -> holt_entity_activation:for_call();
+            _ -> holt_entity_activation:new()
+        end,
+    absent(passive, Entity, Request#request{attempts = Attempts}, Deadline);
 absent(passive, {Type, Id}, #request{older = Older, attempts = Attempts} = Request, Deadline) ->
     IsClosed = holt_entity_sandbox:is_closed(Id),
     case IsClosed orelse holt_entity_activation:here(Type, Id, Older, Attempts, Deadline) of

@@ -68,9 +68,10 @@
 %% `outdated': the module has another version by now, and the callback has not run.
 -type returned() :: {ok, #outcome{}} | {error, holt_entity:failure()} | outdated.
 %% `ran' has the result of a call that took {@link holt_entity_shortcut}.
+%% `expected' can only be the first event, and has what is known of a call that is on its way.
 %% `stored_early' comes ahead of the messages before it, and again as `stored'.
 -type event() ::
-    {request, #request{}}
+    {request | expected, #request{}}
     | {returned, returned()}
     | {ran, #request{}, returned()}
     | {stored | stored_early, Number :: non_neg_integer(), holt_writer_copy:result()}
@@ -247,6 +248,8 @@ event(_Event, #machine{phase = {stopping, _}} = Machine) ->
 event(timer, Machine) ->
     {Due, Next} = holt_entity_effects:take_timers(Machine),
     lists:foldl(fun expired/2, Next, Due);
+event({expected, Request}, Machine) ->
+    holt_entity_preload:start(Request, Machine);
 event(clock_moved, #machine{timers = #{alarm := _}} = Machine) ->
     holt_entity_effects:arm_alarm(Machine);
 event(finish_saves, Machine) ->
@@ -318,6 +321,8 @@ arrive(#request{origin = Origin} = Request, #machine{now = #now{ms = Now}} = Mac
 -spec stored(holt_writer_copy:result(), Number :: non_neg_integer(), machine()) -> machine().
 stored({rejected, _Source, _Why} = Rejection, _Number, Machine) ->
     Machine#machine{rejection = Rejection};
+stored(Result, Number, #machine{preload = {running, Number}} = Machine) ->
+    holt_entity_preload:finished(Result, Machine);
 stored({error, Why}, Number, #machine{saves = Saves} = Machine) ->
     Next = Machine#machine{saves = holt_entity_saves:failed(Number, Saves)},
     case holt_entity_saves:has_failed(Saves) of
@@ -532,6 +537,12 @@ batch(Stream, Number, Messages, Request, #machine{now = #now{ms = Now}}) ->
 %% A call is not refused after its load, so quick loads could flood the queue of saves.  A call that
 %% needs a load is therefore admitted only if both queues have room.
 -spec load(#request{}, machine()) -> machine().
+load(Request, #machine{preload = Preload} = Machine) when Preload =/= none ->
+    case holt_entity_preload:take(Request, Machine) of
+        {waits, Next} -> Next;
+        {again, Next} -> load(Request, Next);
+        {done, Number, Result, Next} -> stored(Result, Number, Next)
+    end;
 load(#request{origin = Origin} = Request, #machine{config = Config} = Machine) ->
     Full = holt_entity_admission:store([acquire, save], Request, Config),
     case holt_entity_admission:decide(Origin, Full) of

@@ -28,6 +28,9 @@
     phase = running :: starting | running | deleted | {stopping, Reason :: term()},
 
     state = none :: holt_entity_state:state() | none,
+    %% For holt_entity_preload.
+    preload = none ::
+        none | {running, pos_integer()} | {done, pos_integer(), holt_writer_copy:result()},
     %% The request whose change has stopped the previous copy.
     rejection = none :: holt_writer_rejections:rejection() | none,
     saves :: holt_entity_saves:saves(),

@@ -34,6 +34,7 @@
     holt_entity_parking,
     holt_entity_patch,
     holt_entity_places,
+    holt_entity_preload,
     holt_entity_protocol,
     holt_entity_receipts,
     holt_entity_result,

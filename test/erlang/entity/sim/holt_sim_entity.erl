@@ -89,7 +89,13 @@ start(Entity) ->
     update({copies, Entity}, [], fun(Copies) -> [Id | Copies] end),
     holt_sim_check:stepped(Id, started, Effects),
     execute(Effects, Id),
+    holt_sim:chance(30) andalso expect(Id, holt_sim_store:load(Node, Entity)),
     Id.
+
+%% The call for which the copy loads may come after any other request, or never.
+expect(Id, Load) ->
+    Call = #request{operation = {call, unknown}, origin = call, class = call, load = Load},
+    post(Id, {expected, Call#request{ms = one_of([5, 5000, 5000])}}).
 
 on(Node) ->
     Entities = lists:seq(1, holt_sim:setting(entities)),

@@ -1,0 +1,47 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Lets {@link holt_entity_machine} load its row while the first call is still on its way from
+%% another node.
+%%
+%% The result waits unopened for the first request.  So that caller learns of a failure, and no
+%% callback runs any earlier.
+-module(holt_entity_preload).
+
+-export([start/2, finished/2, take/2]).
+
+-include("holt_entity_machine.hrl").
+
+%% @doc Begins the load that this request will need, unless the request would be refused.
+-spec start(#request{}, #machine{}) -> #machine{}.
+start(Request, #machine{config = Config} = Machine) ->
+    case holt_entity_admission:store([acquire, save], Request, Config) of
+        none ->
+            #machine{waits = {load, Number}} = Sent = holt_entity_effects:acquire(Request, Machine),
+            Sent#machine{waits = none, preload = {running, Number}};
+        store ->
+            Machine
+    end.
+
+%% @doc Keeps the writer's result.  If no request comes, the entity stops soon.
+-spec finished(holt_writer_copy:result(), #machine{}) -> #machine{}.
+finished(Result, #machine{preload = {running, Number}, saves = Saves} = Machine) ->
+    holt_entity_idle:arm(Machine#machine{
+        waits = none,
+        preload = {done, Number, Result},
+        saves = holt_entity_saves:finished(Number, Saves)
+    }).
+
+%% @doc Has a request wait for the load, and returns its result if that has come.  The request need
+%% not be the expected one, so the limits of that must not refuse it.
+-spec take(#request{}, #machine{}) ->
+    {waits | again, #machine{}} | {done, pos_integer(), holt_writer_copy:result(), #machine{}}.
+take(Request, #machine{preload = {running, Number}} = Machine) ->
+    {waits, holt_entity_effects:wait({load, Number}, Request, Machine)};
+take(#request{origin = Origin}, #machine{preload = {done, _, Result}} = Machine) when
+    Result =:= cancelled; Result =:= overloaded, Origin =/= call
+->
+    {again, Machine#machine{preload = none}};
+take(Request, #machine{preload = {done, Number, Result}} = Machine) ->
+    Admitted = Request#request{is_admitted = true},
+    Waiting = holt_entity_effects:wait({load, Number}, Admitted, Machine),
+    {done, Number, Result, Waiting#machine{preload = none}}.
