@@ -1,0 +1,244 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc When an entity in PostgreSQL asks the database, by counts of its checks, and that it reads
+%% no stale state for over three seconds.
+-module(holt_entity_signatures_SUITE).
+
+-include_lib("stdlib/include/assert.hrl").
+
+-compile([export_all, nowarn_export_all]).
+
+-import(holt_test, [call/2, call/4]).
+-import(holt_entity_hosts_SUITE, [cluster/2, add/2, ready/1, id_on/1]).
+-import(holt_store_check_SUITE, [sql/2]).
+
+-define(E, holt_ct_entity).
+-define(WAIT_MS, 60000).
+-define(FRESH_MS, 3000).
+-define(IDS, lists:seq(1, 20)).
+-define(SIGNATURES, " WHERE kind = '$holt_nodes'").
+
+suite() ->
+    [{timetrap, {minutes, 3}}].
+
+all() ->
+    [
+        rested_entities_ask_nothing_beside_a_peer,
+        script_is_noticed,
+        load_begins_before_the_call,
+        rows_of_signatures_are_reused_and_not_awaited
+    ] ++
+        holt_ct:extended([
+            one_check_vouches_for_all_between_long_polls,
+            late_load_signs_again,
+            first_save_of_a_killed_copy_is_noticed,
+            table_without_signatures_has_checks,
+            member_of_previous_release_counts_until_it_leaves
+        ]).
+
+init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
+end_per_suite(Config) -> holt_ct_postgres:stop(proplists:get_value(db, Config)).
+
+init_per_testcase(_Case, Config) ->
+    ok = holt_ct_load:reset(proplists:get_value(db, Config)),
+    Config.
+
+end_per_testcase(_Case, _Config) ->
+    holt_test:stop().
+
+%% Half of the first entities have the new member first in line, and both members keep loading.
+rested_entities_ask_nothing_beside_a_peer(Config) ->
+    #{nodes := [A], cluster := Cluster} = cluster(1, children(#{}, Config)),
+    [1] = add(A, ?IDS),
+    Nodes = ready([A, holt_test:add_node(Cluster)]),
+    Ids = lists:seq(1, 40),
+    [1, 2] = add(A, Ids),
+    await(fun() ->
+        [1] = add(A, [erlang:unique_integer([positive]) + 100 || _ <- ?IDS]),
+        checks_after_rest(Nodes, fun() -> add(A, Ids) end) =:= 0
+    end).
+
+script_is_noticed(Config) ->
+    [Server, Script] = [lone_node(#{}, Config) || _ <- [server, script]],
+    Ids = [changed, deleted, created, only_read],
+    [1] = add(Server, Ids -- [created]),
+    await_no_checks(Server, Ids),
+    [1, 2] = add(Script, [changed, created]),
+    ok = call(Script, holt_entity, delete, [?E, deleted]),
+    [1] = read(Script, [only_read]),
+    ok = holt_test:kill(Script),
+    rest(),
+    ?assertEqual([2, 0, 1], read(Server, [changed, deleted, created])),
+    ?assertEqual([2], add(Server, [only_read])).
+
+one_check_vouches_for_all_between_long_polls(Config) ->
+    A = lone_node(#{poll_ms => 3600000}, Config),
+    [1] = add(A, ?IDS),
+    await(fun() -> checks_after_rest([A], fun() -> read(A, ?IDS) end) =:= 1 end).
+
+%% The server confirms its token after the script's first signature has ended.
+late_load_signs_again(Config) ->
+    [Server, Script] = [lone_node(#{store_ms => ?WAIT_MS}, Config) || _ <- [server, script]],
+    [1] = add(Server, [a]),
+    hold(Script, <<"taken AS">>),
+    ok = call(Script, holt_entity, cast, [?E, a, {add, n}]),
+    await_held(Script),
+    await_end_of_signatures(Config),
+    await_no_checks(Server, [a]),
+    release(Script),
+    await(fun() -> call(Server, holt_entity, peek, [?E, a]) =:= {ok, #{n => 2}} end),
+    rest(),
+    ?assertEqual([2], read(Server, [a])).
+
+first_save_of_a_killed_copy_is_noticed(Config) ->
+    A = lone_node(#{store_ms => ?WAIT_MS}, Config),
+    hold(A, <<"(kind, key, data, due_ms)">>),
+    _ = call(A, erlang, spawn, [fun() -> catch holt_entity:call(?E, a, {add, n}) end]),
+    await_held(A),
+    call(A, fun() -> holt_ct:kill(holt_entity:whereis(?E, a)) end),
+    [0] = read(A, [a]),
+    release(A),
+    await(fun() -> call(A, holt_entity, peek, [?E, a]) =:= {ok, #{n => 1}} end),
+    rest(),
+    ?assertEqual([1], read(A, [a])).
+
+table_without_signatures_has_checks(Config) ->
+    sql(Config, "ALTER TABLE holt_store ADD CONSTRAINT plain CHECK (kind <> '$holt_nodes')"),
+    A = lone_node(#{}, Config),
+    ?assertEqual([1], add(A, ?IDS)),
+    assert_checks(A),
+    sql(Config, "ALTER TABLE holt_store DROP CONSTRAINT plain"),
+    await(fun() -> add(A, [erlang:unique_integer()]), signatures(Config) > 0 end),
+    await_no_checks(A, ?IDS),
+    sql(Config, "CREATE POLICY of_other_roles ON holt_store USING (kind = 'holt_ct_entity')"),
+    assert_checks(A).
+
+member_of_previous_release_counts_until_it_leaves(Config) ->
+    Ebin = filename:join([os:getenv("HOLT_RELEASES", "none"), "0.6.0", "holt", "ebin"]),
+    case filelib:is_dir(Ebin) of
+        true -> beside_previous_release(#{args => ["-pa", Ebin]}, Config);
+        false -> {skip, "git lacks 0.6.0; run git fetch --unshallow"}
+    end.
+
+beside_previous_release(Options, Config) ->
+    #{nodes := [A], cluster := Cluster} = cluster(1, children(#{}, Config)),
+    [1] = add(A, ?IDS),
+    Leaving = holt_test:add_node(Cluster, Options),
+    _ = ready([A, Leaving]),
+    assert_checks(A),
+    ok = holt_test:shutdown(Leaving),
+    await_no_checks(A, ?IDS),
+
+    Lost = holt_test:add_node(Cluster, Options),
+    _ = ready([A, Lost]),
+    ok = holt_test:kill(Lost),
+    assert_checks(A),
+    %% This node has never met it.
+    New = holt_test:add_node(Cluster),
+    _ = ready([A, New]),
+    ok = holt_test:shutdown(A),
+    assert_checks(New).
+
+%% The failure of such a load is not lost with its process.
+load_begins_before_the_call(Config) ->
+    #{nodes := [Caller, Host]} = cluster(2, children(#{}, Config)),
+    Id = id_on(Host),
+    [1] = add(Caller, [Id]),
+    ok = call(Caller, holt_entity, stop, [?E, Id]),
+    Steps = [{holt_entity_preload, finished, 2}, {holt_postgres_batch, acquire, 2}],
+    [ok = call(Host, ?MODULE, trace_calls, [Step]) || Step <- Steps],
+    sql(Config, "UPDATE holt_store SET data = 'damaged' WHERE kind = 'holt_ct_entity'"),
+    ?assertExit({{undecodable_state, corrupt}, _}, read(Caller, [Id])),
+    ?assertEqual([1, 1], [calls(Host, Step) || Step <- Steps]).
+
+rows_of_signatures_are_reused_and_not_awaited(Config) ->
+    #{port := Port} = Db = proplists:get_value(db, Config),
+    Sign = fun(Signatures) ->
+        {Size, Values} = holt_postgres_sql:padded([[<<Byte>>] || Byte <- Signatures]),
+        Sql = map_get({sign, Size}, holt_postgres_sql:statements(<<"holt_store">>)),
+        {ok, Rows} = holt_ct_postgres:sql(Db, Sql, Values),
+        ?assertEqual(length(Signatures), length(Rows)),
+        Valid = sql(Config, "SELECT data FROM holt_store WHERE lease_until > 'yesterday'"),
+        {lists:sort([Byte || [<<Byte>>] <- Valid]), signatures(Config)}
+    end,
+    ?assertEqual({"abc", 3}, Sign("abc")),
+    ?assertEqual({"abcd", 4}, Sign("bcd")),
+    sql(Config, "UPDATE holt_store SET lease_until = now() - interval '1 year' WHERE data < 'd'"),
+    ?assertEqual({"ade", 4}, Sign("ade")),
+    {_, Open} = holt_ct_postgres:execute(<<"BEGIN">>, [], holt_ct_postgres:connect(Port)),
+    Lock = <<"SELECT token FROM holt_store FOR UPDATE">>,
+    {{ok, _}, {Connection, _}} = holt_ct_postgres:execute(Lock, [], Open),
+    ?assertEqual({"aade", 5}, Sign("a")),
+    exit(Connection, kill).
+
+%%--------------------------------------------------------------------
+
+children(Options, Config) ->
+    Type = Options#{store => holt_ct_postgres:store(#{}), redistribution => passive},
+    [holt_store_check_SUITE:pool(Config), holt_entity_hosts_SUITE:type(Type)].
+
+lone_node(Options, Config) ->
+    #{nodes := [Node]} = cluster(1, children(Options, Config)),
+    Node.
+
+read(Node, Ids) ->
+    call(Node, fun() -> [maps:get(n, holt_entity:call(?E, Id, get, ?WAIT_MS), 0) || Id <- Ids] end).
+
+await(Condition) ->
+    holt_ct:wait_until(Condition, ?WAIT_MS).
+
+rest() ->
+    timer:sleep(?FRESH_MS + 10).
+
+checks_after_rest(Nodes, Work) ->
+    Check = {holt_entity_freshness, asked, 2},
+    [ok = call(Node, ?MODULE, trace_calls, [Check]) || Node <- Nodes],
+    rest(),
+    _ = Work(),
+    lists:sum([calls(Node, Check) || Node <- Nodes]).
+
+%% On a busy machine a poll may be late.
+await_no_checks(Node, Ids) ->
+    _ = read(Node, Ids),
+    await(fun() -> checks_after_rest([Node], fun() -> read(Node, Ids) end) =:= 0 end).
+
+%% A change of the members explains only the first round.
+assert_checks(Node) ->
+    Rounds = [checks_after_rest([Node], fun() -> read(Node, ?IDS) end) || _ <- [first, second]],
+    ?assertMatch([_, 20], Rounds).
+
+trace_calls({Module, _, _} = Function) ->
+    {module, _} = code:ensure_loaded(Module),
+    _ = erlang:trace_pattern(Function, false, [call_count]),
+    1 = erlang:trace_pattern(Function, true, [call_count]),
+    ok.
+
+calls(Node, Function) ->
+    element(2, call(Node, erlang, trace_info, [Function, call_count])).
+
+signatures(Config) ->
+    length(sql(Config, "SELECT token FROM holt_store" ?SIGNATURES)).
+
+await_end_of_signatures(Config) ->
+    Valid = "SELECT token FROM holt_store" ?SIGNATURES " AND lease_until > now()",
+    await(fun() -> signatures(Config) > 1 andalso sql(Config, Valid) =:= [] end).
+
+%% The next statement with this text waits for release/1.
+hold(Node, Text) ->
+    Hold = fun(Sql, _Parameters, Run) ->
+        binary:match(Sql, Text) =:= nomatch orelse wait_for_release(),
+        Run()
+    end,
+    ok = call(Node, holt_ct_postgres, fault, [{through, Hold}]).
+
+wait_for_release() ->
+    ok = holt_ct_postgres:fault(none),
+    true = register(held, self()),
+    receive
+        run -> ok
+    end.
+
+await_held(Node) ->
+    await(fun() -> is_pid(call(Node, erlang, whereis, [held])) end).
+
+release(Node) ->
+    call(Node, erlang, send, [held, run]).
