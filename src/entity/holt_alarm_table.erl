@@ -28,7 +28,7 @@ found(Config, Range, Rows) ->
 skip(Config, Last) ->
     call(Config, {skip, Last}).
 
--spec swept(config(), Began :: integer()) -> Overdue :: non_neg_integer().
+-spec swept(config(), Began :: integer()) -> ok.
 swept(Config, Began) ->
     call(Config, {swept, Began}).
 
@@ -73,19 +73,24 @@ handle_cast(_Message, Data) ->
 -spec decide(tuple(), config(), Memory) -> {term(), Memory} when
     Memory :: holt_alarm_memory:memory().
 %% The sweep of a backlog may take an hour, so each page updates the gauge.
-decide({found, Range, Rows}, #{name := Type} = Config, Memory) ->
+decide({found, Range, Rows}, Config, Memory) ->
     #{now := Now} = View = view(Config),
     {Ready, Next} = holt_alarm_memory:found(Range, Rows, View, Memory),
-    ok = holt_entity_metrics:set(Type, entity_alarms_overdue, holt_alarm_memory:overdue(Now, Next)),
+    ok = set_overdue(holt_alarm_memory:overdue(Now, Next), Config),
     {Ready, Next};
 decide({skip, Last}, Config, Memory) ->
     holt_alarm_memory:skip(Last, view(Config), Memory);
 decide({swept, Began}, Config, Memory) ->
-    holt_alarm_memory:swept(Began, view(Config), Memory);
+    {Overdue, Next} = holt_alarm_memory:swept(Began, view(Config), Memory),
+    {set_overdue(Overdue, Config), Next};
 decide({claim, Row, ReadAt}, Config, Memory) ->
     holt_alarm_memory:claim(Row, ReadAt, view(Config), Memory);
 decide({answered, Row, Result}, _Config, Memory) ->
     holt_alarm_memory:answered(Row, Result, os:system_time(millisecond), Memory).
+
+-spec set_overdue(Count :: non_neg_integer(), config()) -> ok.
+set_overdue(Count, #{name := Type}) ->
+    holt_entity_metrics:set(Type, entity_alarms_overdue, Count).
 
 %% The time of the last change also covers a member that has restarted between two polls.
 -spec view(config()) -> holt_alarm_memory:view().

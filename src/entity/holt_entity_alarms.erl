@@ -124,14 +124,11 @@ drop_exits() ->
     end.
 
 -spec poll(all | recent, After :: row(), holt_poller:page(), config()) -> ok | {error, term()}.
-poll(all, After, #{now_ms := Now} = Page, #{name := Name} = Config) ->
+poll(all, After, #{now_ms := Now} = Page, Config) ->
     ok = holt_entity_stuck:purge(),
     case sweep(After, Page, new_sweep(Now, holt_deadline:timeout_ms(infinity), Config)) of
-        ok ->
-            Overdue = holt_alarm_table:swept(Config, Now),
-            holt_entity_metrics:set(Name, entity_alarms_overdue, Overdue);
-        {error, Why} ->
-            {error, Why}
+        ok -> holt_alarm_table:swept(Config, Now);
+        {error, Why} -> {error, Why}
     end;
 poll(recent, _After, #{result := {ok, []}}, _Config) ->
     ok;
