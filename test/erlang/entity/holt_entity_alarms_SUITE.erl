@@ -148,7 +148,7 @@ waiting_work_is_left_alone(_Config) ->
     Holder ! go,
     await_equal([[x], [x]], fun() -> [fired(a), fired(b)] end).
 
-%% Half of the alarms find no room.
+%% Half of the alarms find no room.  One of those is slow to load when its time has come.
 long_queue_is_cheap_and_holds_no_other_row(Config) ->
     start(#{poll_ms => 200, concurrency => 50, expire_ms => 1000}),
     Holders = [take_place({holder, N}) || N <- lists:seq(1, 50)],
@@ -167,11 +167,15 @@ long_queue_is_cheap_and_holds_no_other_row(Config) ->
     holt_ct:wait_until(IsCheap, 90000),
     ?assertEqual({[], 20000}, {holt_entity:stuck(?E), metric(entity_alarms_overdue)}),
     ?assert(metric(entity_handler_queue) < 11000),
+    Lock = lock_row(Config, 17000),
     [Holder ! go || Holder <- Holders],
-    Ran = [received(ran) || _ <- Ids],
+    Meanwhile = [received(ran) || _ <- lists:seq(1, 18000)],
+    ok = pgsql:terminate(Lock),
+    Ran = Meanwhile ++ [received(ran) || _ <- lists:seq(1, 2000)],
     ?assertEqual(Ids, lists:sort(Ran)),
-    %% The entities that are woken together ask for their turns in any order.
-    ?assertEqual([], [{Turn, Id} || {Turn, Id} <- lists:enumerate(Ran), abs(Turn - Id) > 500]).
+    %% An entity asks for its turn when it is loaded, so any number may pass one that is slow.  But
+    %% none passes more than the few that are on their way.
+    ?assertEqual([], [{Turn, Id} || {Turn, Id} <- lists:enumerate(Ran), Id - Turn > 500]).
 
 %% Release 0.6.0 keeps the mark when it discards the alarm.
 pause_of_another_alarm_is_ignored(_Config) ->
@@ -353,6 +357,14 @@ insert_due(Config, Ids, State) ->
     end,
     Insert = "INSERT INTO holt_store (kind, due_ms, key, data) VALUES ",
     {ok, _} = sql(Config, iolist_to_binary([Insert | lists:join($,, lists:map(Value, Ids))])).
+
+%% Returns the connection that holds the lock.
+lock_row(Config, Id) ->
+    {Db, _} = holt_ct_postgres:connect(map_get(port, db(Config))),
+    Key = binary:encode_hex(holt_entity_key:encode(Id)),
+    Lock = <<"BEGIN; SELECT 1 FROM holt_store WHERE key = '\\x", Key/binary, "' FOR UPDATE">>,
+    {ok, [_Begun, {_, _, [_Row]}]} = pgsql:squery(Db, Lock),
+    Db.
 
 %% Retries an alarm until its pause is minutes long.
 exhaust(Id, Message) ->
