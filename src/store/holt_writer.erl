@@ -9,7 +9,7 @@
 
 -behaviour(gen_server).
 
--export([submit/4, flush/4, confirm/3, cancel/1, abandon/1, read/3]).
+-export([submit/4, flush/4, confirm/3, cancel/1, abandon/1, read/3, trip_ms/1]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 %% For spawn
 -export([perform/2, await_read/3]).
@@ -95,6 +95,16 @@ await_read(Writer, Store, Read) ->
 class({due, _Searches, _Now, _Max}) -> poll;
 class({list, _After, _Max}) -> background.
 
+%% @doc Returns the estimate of {@link holt_writer_distance}.
+-spec trip_ms(holt_entity_store:store()) -> non_neg_integer().
+trip_ms(Store) ->
+    try ets:lookup(holt_entity_store:writer(Store), trip_ms) of
+        [{_, Ms}] -> Ms;
+        [] -> 0
+    catch
+        error:badarg -> 0
+    end.
+
 %% The priority keeps its mailbox short among thousands of busy entities.
 -spec start_link(Name :: atom()) -> gen_server:start_ret().
 start_link(Name) ->
@@ -178,6 +188,9 @@ execute({kill, Id}, #data{pids = Pids} = Data) ->
     Data;
 execute({timer, Ms, Timer}, Data) ->
     _ = erlang:start_timer(Ms, self(), Timer),
+    Data;
+execute({distance, TripMs}, #data{table = Table} = Data) ->
+    true = ets:insert(Table, {trip_ms, TripMs}),
     Data;
 execute({publish, Store, Load}, #data{table = Table} = Data) when map_size(Load) =:= 0 ->
     true = ets:delete(Table, Store),

@@ -68,6 +68,7 @@
     holt_writer,
     holt_writer_copy,
     holt_writer_core,
+    holt_writer_distance,
     holt_writer_forecast,
     holt_writer_job,
     holt_writer_lanes,

@@ -8,8 +8,11 @@
 %%      '-------- acknowledgement ---------'
 %% '''
 %%
-%% A batch needs no timer: it is what has queued up while the last statements ran, in the lanes of
-%% all types of one table.  {@link holt_writer_sharing} keeps a type with trouble out of it.
+%% A batch is what has queued up while the last statements ran, in the lanes of all types of one
+%% table.  {@link holt_writer_sharing} keeps a type with trouble out of it.
+%%
+%% A job that finds a place free starts at once.  With a distant store, the first jobs of a burst
+%% thus take all places for a whole round trip.  The others gather briefly, and get a spare one.
 -module(holt_writer_core).
 
 -export([new/1, step/3]).
@@ -25,11 +28,15 @@
 -define(FORECAST_JOBS_PER_MS, 100).
 -define(BATCH_BYTES, (1 bsl 20)).
 -define(CONFIRM_MS, 5000).
+%% With a shorter round trip, a place is free about as soon as a timer could fire.
+-define(DISTANT_MS, 4).
+%% Jobs gather for this part of a round trip.
+-define(GATHER_DIVISOR, 10).
 
 -type entity() :: term().
 -type statement_id() :: pos_integer().
 -type results() :: [holt_entity_store:result()] | {crashed, Reason :: term()}.
--type timer() :: tick | {resume, [entity()]}.
+-type timer() :: tick | gathered | {resume, [entity()]}.
 -type event() ::
     {submit, entity(), #profile{}, Key :: binary(), #job{}}
     | {confirm, entity(), holt_writer_copy:waiter()}
@@ -43,6 +50,7 @@
     | {kill, statement_id()}
     | {acknowledge, entity(), holt_writer_copy:ack()}
     | {timer, Ms :: non_neg_integer(), timer()}
+    | {distance, TripMs :: non_neg_integer()}
     | {publish, holt_entity_store:id(), holt_writer_lanes:load()}.
 
 -record(batch, {
@@ -62,6 +70,8 @@
     statements = #{} :: #{statement_id() => #statement{}},
     next_id = 1 :: statement_id(),
     places = holt_writer_places:new() :: holt_writer_places:places(),
+    distance :: holt_writer_distance:distance(),
+    is_gathering = false :: boolean(),
     is_ticking = false :: boolean(),
     %% When the store has last answered.
     answered_ms :: integer(),
@@ -75,8 +85,13 @@
 
 -spec new(NowMs :: integer()) -> writer().
 new(Now) ->
-    Outage = holt_writer_outage:new(Now),
-    #writer{now = Now, answered_ms = Now, outage = Outage, next_forecast_ms = Now}.
+    #writer{
+        now = Now,
+        distance = holt_writer_distance:new(Now),
+        answered_ms = Now,
+        outage = holt_writer_outage:new(Now),
+        next_forecast_ms = Now
+    }.
 
 -spec step(event(), NowMs :: integer(), writer()) -> {writer(), [effect()]}.
 step(Event, Now, #writer{lanes = Before} = Writer) ->
@@ -108,12 +123,15 @@ event({finished, Id, Results, Duration}, #writer{statements = All} = Writer) whe
 ->
     Classes = [class(Result) || is_list(Results), Result <- Results],
     {Statement, Ended} = end_statement(Id, Classes, Writer),
-    finish(Statement, Results, Duration, note_answer(Statement, Ended));
+    Measured = note_distance(lists:member(served, Classes), Statement, Ended),
+    finish(Statement, Results, Duration, note_answer(Statement, Measured));
 event({finished, _Killed, _Results, _Duration}, Writer) ->
     Writer;
 event({timer, tick}, #writer{statements = All, now = Now} = Writer) ->
     Places = holt_writer_places:look(All, Now, Writer#writer.places),
     maps:fold(fun watch/3, shed(Writer#writer{is_ticking = false, places = Places}), All);
+event({timer, gathered}, Writer) ->
+    use_spare(Writer#writer{is_gathering = false});
 event({timer, {resume, Entities}}, Writer) ->
     Resume = fun(Copy) -> {[], holt_writer_copy:resume(Copy)} end,
     lists:foldl(fun(Entity, Next) -> update(Entity, Resume, Next) end, Writer, Entities).
@@ -186,11 +204,47 @@ dispatch(Skipped, #writer{lanes = Lanes, statements = All, places = Places} = Wr
             case holt_writer_places:check(Store, Profile#profile.places, All, Places) of
                 free -> dispatch(serve(Lane, Profile, Writer));
                 reserved -> dispatch([Store | Skipped], Writer);
-                full -> Writer
+                full -> gather(Lane, Profile, Writer)
             end;
         none ->
             Writer
     end.
+
+%% The time counts from when the spare place is free, also for jobs that have waited before.  The
+%% callers of the statement that has left it may be about to return.
+-spec gather(holt_writer_lanes:name(), #profile{}, #writer{}) -> #writer{}.
+gather(_Lane, _Profile, #writer{is_gathering = true} = Writer) ->
+    Writer;
+gather(Lane, Profile, #writer{distance = Distance} = Writer) ->
+    case may_use_spare(Lane, Profile, Writer) of
+        true ->
+            Ms = max(1, holt_writer_distance:trip_ms(Distance) div ?GATHER_DIVISOR),
+            add({timer, Ms, gathered}, Writer#writer{is_gathering = true});
+        false ->
+            Writer
+    end.
+
+%% Meanwhile the jobs may have got another place, or a slow statement may have given this one away.
+-spec use_spare(#writer{}) -> #writer{}.
+use_spare(#writer{lanes = Lanes} = Writer) ->
+    case holt_writer_lanes:next([], Lanes) of
+        {Lane, Profile} ->
+            case may_use_spare(Lane, Profile, Writer) of
+                true -> serve(Lane, Profile, Writer);
+                false -> Writer
+            end;
+        none ->
+            Writer
+    end.
+
+%% Only calls are worth another connection.  A store without batches has all of `store_concurrency'
+%% within its first limit.
+-spec may_use_spare(holt_writer_lanes:name(), #profile{}, #writer{}) -> boolean().
+may_use_spare({_, _, call}, #profile{is_batching = true, places = Limits}, Writer) ->
+    holt_writer_distance:trip_ms(Writer#writer.distance) >= ?DISTANT_MS andalso
+        holt_writer_places:has_spare(Limits, Writer#writer.statements);
+may_use_spare(_Lane, _Profile, _Writer) ->
+    false.
 
 -spec serve(holt_writer_lanes:name(), #profile{}, #writer{}) -> #writer{}.
 serve(Lane, #profile{table = Table} = Profile, #writer{lanes = Lanes} = Writer) ->
@@ -424,6 +478,16 @@ end_statement(Id, Classes, #writer{statements = All, now = Now} = Writer) ->
         sharing = holt_writer_sharing:ended(Id, Classes, All, Now, Writer#writer.sharing),
         places = holt_writer_places:ended(Id, Statement, Now, Writer#writer.places)
     }}.
+
+-spec note_distance(IsServed :: boolean(), #statement{}, #writer{}) -> #writer{}.
+note_distance(true, #statement{began_ms = Began}, #writer{now = Now, distance = Before} = Writer) ->
+    Distance = holt_writer_distance:served(Now - Began, Now, Before),
+    case {holt_writer_distance:trip_ms(Before), holt_writer_distance:trip_ms(Distance)} of
+        {Same, Same} -> Writer#writer{distance = Distance};
+        {_, Ms} -> add({distance, Ms}, Writer#writer{distance = Distance})
+    end;
+note_distance(false, _Statement, Writer) ->
+    Writer.
 
 %% A database can answer polls and checks of tokens while all its commits hang.
 -spec note_answer(#statement{}, #writer{}) -> #writer{}.

@@ -7,7 +7,7 @@
 %% count as slow from their start, so the others need not wait until that shows.
 -module(holt_writer_places).
 
--export([new/0, check/4, started/3, look/3, ended/4]).
+-export([new/0, check/4, has_spare/2, started/3, look/3, ended/4]).
 
 -export_type([places/0]).
 
@@ -47,6 +47,14 @@ check(Type, {_Max, MaxWithSlow}, Running, Places) ->
         true -> reserved;
         false -> free
     end.
+
+%% @doc Returns whether a batch for a distant store may take a place beyond the first limit.  The
+%% last one remains for the time when the running statements turn out to be slow.
+-spec has_spare(limits(), running()) -> boolean().
+has_spare(unlimited, _Running) ->
+    false;
+has_spare({_Max, MaxWithSlow}, Running) ->
+    map_size(Running) < MaxWithSlow - 1.
 
 -spec holds_up_others([type()], places()) -> boolean().
 holds_up_others([Type], #places{types = Types}) ->

@@ -101,6 +101,8 @@ execute({timer, Ms, Timer}, Node) ->
     at(Ms, Node, fun() -> step(Node, {timer, Timer}) end);
 execute({publish, Type, Load}, Node) ->
     put({load, Node, Type}, Load);
+execute({distance, _TripMs}, _Node) ->
+    ok;
 execute({monitor, _Copy}, _Node) ->
     ok.
 
