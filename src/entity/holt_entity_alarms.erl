@@ -11,8 +11,8 @@
 %% last poll, so a backlog or failing alarms do not delay a new one.  `undated' finds the rows that
 %% were written without `expire_ms', which would never become due.
 %%
-%% {@link holt_alarm_memory} decides which of the rows to wake.  The processes restart together,
-%% since it waits for the answer of each worker.
+%% {@link holt_alarm_memory} decides which of the rows to wake, and {@link holt_alarm_window} how
+%% many at once.  The processes restart together, since the memory waits for each worker's answer.
 -module(holt_entity_alarms).
 
 -behaviour(supervisor).
@@ -22,8 +22,7 @@
 -export([run/2, wake/3]).
 
 -define(PAGE, 500).
--define(WORKERS_MAX, 32).
-%% Running workers stop counting at this interval, unless the store has a queue.
+%% The oldest workers stop counting at this interval, unless the store has a queue.
 -define(SLOW_MS, 100).
 -define(WAKE_MS, 5000).
 %% After this time `recent' leaves the rest of its alarms to `all'.
@@ -41,10 +40,10 @@
     config :: config(),
     now :: integer(),
     deadline :: holt_deadline:deadline(),
-    %% Tags the exits of the workers that count: not the slow ones, nor those of earlier sweeps.
+    %% Tags the exits of its workers.  Those of an earlier sweep may still run.
     tag :: reference(),
     slow_at :: holt_deadline:deadline(),
-    running = 0 :: non_neg_integer()
+    window :: holt_alarm_window:window()
 }).
 
 %% A poll would have no test's connection.
@@ -142,7 +141,8 @@ new_sweep(Now, Ms, Config) ->
         now = Now,
         deadline = holt_deadline:new(Ms),
         tag = make_ref(),
-        slow_at = holt_deadline:new(?SLOW_MS)
+        slow_at = holt_deadline:new(?SLOW_MS),
+        window = holt_alarm_window:new(holt_entity_metrics:get(Config, slow_callbacks))
     }.
 
 %% A later page may have rows that have become due since.  Leaving them out lets the sweep end.
@@ -213,25 +213,35 @@ own(Alarms, #sweep{config = #{supervisor := Sup} = Config}) ->
 -spec wake_all([row()], #sweep{}) -> {ok, #sweep{}} | late.
 wake_all([], Sweep) ->
     {ok, Sweep};
-wake_all(Alarms, #sweep{running = ?WORKERS_MAX, tag = Tag, deadline = Deadline} = Sweep) ->
-    case {holt_deadline:left(Deadline), holt_deadline:left(Sweep#sweep.slow_at)} of
-        {0, _} ->
-            late;
-        {_, 0} ->
-            wake_all(Alarms, without_slow(Sweep#sweep{slow_at = holt_deadline:new(?SLOW_MS)}));
-        {_, Ms} ->
-            receive
-                {Tag, _, process, _, _} -> wake_all(Alarms, Sweep#sweep{running = ?WORKERS_MAX - 1})
-            after Ms -> wake_all(Alarms, Sweep)
-            end
-    end;
-wake_all([Row | Alarms], #sweep{config = Config, running = Running, tag = Tag} = Sweep) ->
+wake_all([Row | Later] = Alarms, #sweep{window = Window, deadline = Deadline} = Sweep) ->
+    case holt_alarm_window:is_full(Window) andalso holt_deadline:left(Deadline) of
+        false -> wake_all(Later, start_worker(Row, Sweep));
+        0 -> late;
+        _Ms -> wake_all(Alarms, await_worker(holt_deadline:left(Sweep#sweep.slow_at), Sweep))
+    end.
+
+-spec start_worker(row(), #sweep{}) -> #sweep{}.
+start_worker(Row, #sweep{config = Config, tag = Tag, window = Window} = Sweep) ->
     case holt_alarm_table:claim(Config, Row, Sweep#sweep.now) of
         none ->
-            wake_all(Alarms, Sweep);
+            Sweep;
         How ->
-            _ = spawn_opt(?MODULE, wake, [Config, Row, How], [link, {monitor, [{tag, Tag}]}]),
-            wake_all(Alarms, Sweep#sweep{running = Running + 1})
+            Number = erlang:unique_integer([monotonic]),
+            Options = [link, {monitor, [{tag, {Tag, Number}}]}],
+            _ = spawn_opt(?MODULE, wake, [Config, Row, How], Options),
+            Sweep#sweep{window = holt_alarm_window:started(Number, Window)}
+    end.
+
+-spec await_worker(Ms :: non_neg_integer(), #sweep{}) -> #sweep{}.
+await_worker(0, Sweep) ->
+    without_slow(Sweep#sweep{slow_at = holt_deadline:new(?SLOW_MS)});
+await_worker(Ms, #sweep{config = Config, tag = Tag, window = Window} = Sweep) ->
+    receive
+        {{Tag, Number}, _, process, _, _} ->
+            TripMs = holt_writer:trip_ms(map_get(store, Config)),
+            Slow = holt_entity_metrics:get(Config, slow_callbacks),
+            Sweep#sweep{window = holt_alarm_window:ended(Number, TripMs, Slow, Window)}
+    after Ms -> Sweep
     end.
 
 %% Slow handlers must not hold up other alarms.  Their workers end within `WAKE_MS', which bounds
@@ -239,7 +249,7 @@ wake_all([Row | Alarms], #sweep{config = Config, running = Running, tag = Tag} =
 -spec without_slow(#sweep{}) -> #sweep{}.
 without_slow(#sweep{config = #{store := Store}} = Sweep) ->
     case holt_entity_store:queued([acquire, save, large_save], [background], Store) of
-        0 -> Sweep#sweep{tag = make_ref(), running = 0};
+        0 -> Sweep#sweep{window = holt_alarm_window:excuse(Sweep#sweep.window)};
         _Queued -> Sweep
     end.
 

@@ -18,6 +18,9 @@
 
 -dialyzer({no_improper_lists, [run_call/5, arguments/2, take_replies/1]}).
 
+%% Is less than any query takes in a store that is distant enough for a larger window of alarms.
+-define(SLOW_MS, 3).
+
 -type config() :: holt_entity_config:config().
 -type failure() :: {error, holt_entity:failure()}.
 -type result() :: {ok, #outcome{}} | failure() | outdated.
@@ -62,7 +65,7 @@ run_current(Run, #{name := Module} = Config, Id, Alias, Couriers) ->
     case is_current(Config) of
         true ->
             ok = holt_entity_context:enter({Module, Id}, Run, Couriers),
-            Applied = invoke(Run, Config, Id, Alias),
+            Applied = invoke_timed(Run, Config, Id, Alias),
             checked(complete(Applied, leave(Module, Id), Run, Config, Alias), Run, Config);
         false ->
             outdated
@@ -91,6 +94,21 @@ checked(Result, Run, #{name := Module} = Config) ->
 subjects(#run{callback = restore, arguments = [#{state := Stored}]}) -> {stored, Stored};
 subjects(#run{arguments = [Message], value = Value}) -> #{state => Value, message => Message};
 subjects(#run{value = Value}) -> #{state => Value}.
+
+%% Counts the slow ones among the callbacks that a wake can cause ({@link holt_alarm_window}).
+-spec invoke_timed(#run{}, config(), Id :: term(), reference()) -> {ok, #outcome{}} | failure().
+invoke_timed(#run{callback = Callback} = Run, Config, Id, Alias) when
+    Callback =:= handle_call; Callback =:= handle_cast
+->
+    invoke(Run, Config, Id, Alias);
+invoke_timed(Run, Config, Id, Alias) ->
+    Began = holt_deadline:now_ms(),
+    Result = invoke(Run, Config, Id, Alias),
+    case holt_deadline:now_ms() - Began >= ?SLOW_MS of
+        true -> ok = holt_entity_metrics:add(Config, slow_callbacks, 1);
+        false -> ok
+    end,
+    Result.
 
 -spec invoke(#run{}, config(), Id :: term(), Alias :: reference()) -> {ok, #outcome{}} | failure().
 invoke(#run{callback = restore, arguments = [#{marks := #{blank := true}}]}, Config, Id, _Alias) ->

@@ -8,17 +8,20 @@
 -export_type([counters/0]).
 
 -type counters() :: counters:counters_ref().
--type counted() :: entity_saves | entity_refusals | entity_alarms_overdue | entity_handler_queue.
+%% `slow_callbacks' is only for {@link holt_alarm_window}.
+-type counted() ::
+    entity_saves | entity_refusals | entity_alarms_overdue | entity_handler_queue | slow_callbacks.
 
 -spec new() -> counters().
 new() ->
-    counters:new(4, []).
+    counters:new(5, []).
 
 -spec index(counted()) -> pos_integer().
 index(entity_saves) -> 1;
 index(entity_refusals) -> 2;
 index(entity_alarms_overdue) -> 3;
-index(entity_handler_queue) -> 4.
+index(entity_handler_queue) -> 4;
+index(slow_callbacks) -> 5.
 
 -spec add(module() | holt_entity_config:config(), counted(), integer()) -> ok.
 add(#{counters := Counters}, Metric, Amount) ->

@@ -13,6 +13,7 @@
 -define(E, holt_ct_entity).
 -define(HOUR, 3600000).
 -define(WAKE, {holt_entity_alarms, wake, 3}).
+-define(ANSWER, {holt_alarm_table, answered, 3}).
 -define(PAGE, {holt_poller, ask, 3}).
 -define(SWEEP, {holt_alarm_table, swept, 2}).
 
@@ -29,6 +30,8 @@ all() ->
         alarms_of_one_time_run_at_successive_polls,
         failing_alarm_is_listed_while_it_waits,
         waiting_work_is_left_alone,
+        distant_store_gets_more_wakes_at_once,
+        slow_handler_counts_against_the_window,
         pause_of_another_alarm_is_ignored,
         failing_alarm_is_retried_and_discarded,
         each_setting_has_its_own_request_id,
@@ -147,6 +150,26 @@ waiting_work_is_left_alone(_Config) ->
     exit(holt_entity:whereis(?E, a), kill),
     Holder ! go,
     await_equal([[x], [x]], fun() -> [fired(a), fired(b)] end).
+
+%% The store stops answering after 150 wakes, so the further ones fill the window.
+distant_store_gets_more_wakes_at_once(Config) ->
+    ok = holt_ct_postgres:fault({through, fun(_, _, Run) -> timer:sleep(32), Run() end}),
+    start(#{poll_ms => 10}),
+    wait_until(fun() -> holt_writer:trip_ms(holt_ct_writer:store()) >= 32 end),
+    count(fun() ->
+        IsOpen = fun() -> calls(?ANSWER) =:= false orelse calls(?ANSWER) < 150 end,
+        Delay = fun(_, _, Run) -> timer:sleep(32), wait_until(IsOpen), Run() end,
+        ok = holt_ct_postgres:fault({through, Delay}),
+        insert_due(Config, lists:seq(1, 499), #{}),
+        wait_until(fun() -> calls(?WAKE) - calls(?ANSWER) > 128 end)
+    end).
+
+slow_handler_counts_against_the_window(_Config) ->
+    start(#{}),
+    on_alarm(a, x, fun(State) -> timer:sleep(3), {noreply, State} end),
+    Before = metric(slow_callbacks),
+    ok = act(a, [{alarm, x, 0}]),
+    wait_until(fun() -> metric(slow_callbacks) > Before end).
 
 %% Half of the alarms find no room.  One of those is slow to load when its time has come.
 long_queue_is_cheap_and_holds_no_other_row(Config) ->
@@ -331,8 +354,9 @@ take_place(Id) ->
 
 %% Runs a function that can use calls/1.
 count(Fun) ->
+    Counted = [?WAKE, ?ANSWER, ?PAGE, ?SWEEP],
     Trace = fun(IsOn) ->
-        [1 = erlang:trace_pattern(MFA, IsOn, [call_count]) || MFA <- [?WAKE, ?PAGE, ?SWEEP]]
+        [1 = erlang:trace_pattern(MFA, IsOn, [call_count]) || MFA <- Counted]
     end,
     Trace(true),
     try
