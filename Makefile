@@ -402,9 +402,13 @@ $(NATIVE)/bench_program: $(call objects,release,bench/program/bench_program.c) \
 	$(say) LD $@
 	$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(EI_LIBS)
 
+$(NATIVE)/bench_relay: $(call objects,release,bench/program/bench_relay.c)
+	$(say) LD $@
+	$(Q)$(CC) $(LDFLAGS) -o $@ $^
+
 .PHONY: bench-native
 bench-native: $(patsubst bench/core/%.c,$(NATIVE)/bench/%,$(BENCH_SRC)) \
-  $(if $(NODE_MISSING),,$(NATIVE)/bench_program)
+  $(NATIVE)/bench_relay $(if $(NODE_MISSING),,$(NATIVE)/bench_program)
 	@:
 
 #-----------------------------------------------------------------------------

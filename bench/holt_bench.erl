@@ -43,6 +43,8 @@ report(Run) ->
 file_of(Variable) ->
     [File || File <- [os:getenv(Variable, "")], File =/= ""].
 
+section(distant_database, Setup, Rounds) -> bench_distant_database:section(Setup, Rounds);
+section(distant_peer, Setup, Rounds) -> bench_distant_peer:section(Setup, Rounds);
 section(lookup, Setup, Rounds) -> bench_lookup:section(Setup, Rounds);
 section(via, Setup, Rounds) -> bench_via:section(Setup, Rounds);
 section(scale, Setup, Rounds) -> bench_scale:section(Setup, Rounds);

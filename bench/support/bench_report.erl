@@ -82,12 +82,16 @@ comparison(#{beside := Beside, unit := Unit, other := #{median := Other}} = Row)
 %% @doc Draw it, and under it these lines, which say where it was measured.
 -spec chart(file:filename(), [iodata()], [bench_rows:result()]) -> ok.
 chart(File, Texts, All) ->
-    Libraries = [Title || {_, Title} <- bench_peers:titles(?CHARTED)],
-    Rows = [Row || #{beside := Beside} = Row <- All, lists:member(Beside, Libraries)],
+    Rows = lists:filter(fun is_charted/1, All),
     case [Line || Line <- lines(Rows), lists:any(fun(Row) -> is_map_key(goal, Row) end, Line)] of
         [] -> ok;
         Lines -> draw(File, Texts, Lines)
     end.
+
+%% At a distance, bare statements are what an application would use in the place of entities.
+-spec is_charted(bench_rows:result()) -> boolean().
+is_charted(#{section := "distance " ++ _}) -> true;
+is_charted(#{beside := Beside}) -> lists:keymember(Beside, 2, bench_peers:titles(?CHARTED)).
 
 draw(File, Texts, Lines) ->
     Others = unique([Beside || Line <- Lines, #{beside := Beside} <- Line]),
