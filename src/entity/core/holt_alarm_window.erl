@@ -26,7 +26,9 @@
 
 -record(window, {
     slow_callbacks :: integer(),
-    size = ?SIZE_MIN :: pos_integer(),
+    %% A whole window's callbacks may be counted before the first of their wakes ends.  So this goes
+    %% below the minimum by as much as the ends of those wakes will add.
+    size = ?SIZE_MIN :: integer(),
     counted = gb_sets:new() :: gb_sets:set(wake())
 }).
 
@@ -38,7 +40,7 @@ new(Slow) ->
 
 -spec is_full(window()) -> boolean().
 is_full(#window{size = Size, counted = Counted}) ->
-    gb_sets:size(Counted) >= Size.
+    gb_sets:size(Counted) >= max(?SIZE_MIN, Size).
 
 -spec started(wake(), window()) -> window().
 started(Wake, #window{counted = Counted} = Window) ->
@@ -48,8 +50,9 @@ started(Wake, #window{counted = Counted} = Window) ->
 -spec ended(wake(), TripMs :: non_neg_integer(), SlowCallbacks :: integer(), window()) -> window().
 ended(Wake, TripMs, Slow, #window{size = Size, counted = Counted, slow_callbacks = Before}) ->
     Wanted = Size + 1 - ?SLOW_WEIGHT * (Slow - Before),
+    Limit = min(max(?SIZE_MIN, ?SIZE_PER_MS * TripMs), ?SIZE_MAX),
     #window{
-        size = max(?SIZE_MIN, lists:min([Wanted, ?SIZE_PER_MS * TripMs, ?SIZE_MAX])),
+        size = max(?SIZE_MIN - ?SIZE_MAX, min(Wanted, Limit)),
         counted = gb_sets:delete_any(Wake, Counted),
         slow_callbacks = Slow
     }.

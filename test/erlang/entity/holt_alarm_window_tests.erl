@@ -15,6 +15,9 @@ slow_callbacks_keep_it_small_test() ->
     ?assertEqual(32, room(after_wakes(100, fun(N) -> N div 5 end))),
     ?assertEqual(32, room(after_wakes(100, fun(N) -> max(0, N + 32 - ?WAKES) end))).
 
+slow_callbacks_that_end_together_keep_it_small_test() ->
+    ?assertEqual(32, room(after_wakes(100, fun(N) -> (N + 99) div 100 * 100 end))).
+
 few_slow_callbacks_do_not_test() ->
     ?assert(room(after_wakes(100, fun(N) -> N div 50 end)) > 240).
 
