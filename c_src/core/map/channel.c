@@ -194,6 +194,7 @@ undo(struct holt_replica *replica, struct holt_peer *peer)
   struct holt_map_peer *const state = holt_map_peer(peer);
   if (peer->last == LAST_MAP_DELTAS && state->sent_before >= state->consumed) {
     state->sent = state->sent_before;
+    holt__window_undo(&state->window, state->sent, peer->last_bytes);
   } else if (peer->last == LAST_MAP_PULL) {
     holt_map_of(replica)->pull.request_due = true;
   } else if (peer->last == LAST_MAP_CHUNK &&

@@ -131,6 +131,7 @@ struct holt_map_peer {
   uint64_t sent;
   uint64_t sent_before;
   uint64_t consumed;
+  struct holt_window window;
 
   /* inbox.c */
   struct holt_queue inbox;

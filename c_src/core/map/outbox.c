@@ -4,8 +4,9 @@
  * All peers share one bounded log, and each costs a cursor.  Nothing is sent
  * twice: a peer that misses a delta sees the gap and pulls a snapshot. */
 #include "map/map_state.h"
+#include "sync/pipeline.h"
 
-/* While a packet is in flight, less than this waits for its acknowledgement. */
+/* While the pipeline is full, less than this waits for an acknowledgement. */
 #define HOLD_BYTES 8192u
 
 void
@@ -55,7 +56,8 @@ holt__outbox_wants(const struct holt_replica *replica,
   const struct holt_map_peer *const state = holt_map_peer(peer);
   const uint64_t unsent = holt_map_of(replica)->log.end - state->sent;
   return unsent > 0 && has_room(replica, peer) &&
-         (state->sent == state->consumed || unsent >= HOLD_BYTES);
+         (holt__pipeline_has_room(peer, &state->window) ||
+          unsent >= HOLD_BYTES);
 }
 
 /* Encodes deltas from *offset on, advances it, and returns their number. */
@@ -110,6 +112,9 @@ holt__outbox_send(struct holt_replica *replica, struct holt_peer *peer,
       }
       state->sent_before = from;
       state->sent = to;
+      other->last_bytes = replica->out.size;
+      holt__pipeline_sent(&state->window, to, other->last_bytes,
+                          replica->mono_ms);
       replica->counters.batches_sent++;
       replica->counters.changes_sent += count;
     }

@@ -8,6 +8,7 @@
 #include "map/map_state.h"
 #include "sync/forward.h"
 #include "sync/liveness.h"
+#include "sync/pipeline.h"
 
 void
 holt__status_announce(struct holt_replica *replica)
@@ -188,6 +189,8 @@ holt__status_apply(struct holt_replica *replica, struct holt_peer *peer,
   }
   if (status->consumed > state->consumed) {
     state->consumed = holt_earlier(status->consumed, state->sent);
+    holt__pipeline_acked(peer, &state->window, state->consumed,
+                         replica->mono_ms);
   }
   /* Skipped or lost deltas count as consumed, which reopens the window. */
   if (status->offset > state->received) {

@@ -41,6 +41,7 @@
 struct holt_inflight {
   uint64_t mark;
   size_t bytes;
+  uint64_t sent_ms; /* Only for pipeline.c. */
 };
 
 struct holt_window {
@@ -199,6 +200,10 @@ struct holt_peer {
   struct holt_lag lag;
   struct holt_walk walk; /* The first row beyond the cursor, when active. */
   struct holt_window window;
+
+  /* The shortest recent round trip, and when that expires: pipeline.c. */
+  uint64_t trip_ms;
+  uint64_t trip_until_ms;
 
   /* The streams of others: forward.c, follow.c. */
   struct holt_follower *followers; /* Of those that we forward to it. */

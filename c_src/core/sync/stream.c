@@ -9,6 +9,7 @@
 #include "sync/kind.h"
 #include "sync/linger.h"
 #include "sync/liveness.h"
+#include "sync/pipeline.h"
 #include "sync/repair.h"
 
 /*--------------------------------------------------------------------
@@ -300,7 +301,7 @@ static bool
 wants_delta(const struct holt_replica *replica, const struct holt_peer *peer)
 {
   return takes_delta(replica, peer) &&
-         (peer->window.count == 0 ||
+         (holt__pipeline_has_room(peer, &peer->window) ||
           replica->self->version - peer->cursor >= HOLT_HOLD_CHANGES);
 }
 
@@ -312,7 +313,7 @@ delta_sent(struct holt_replica *replica, struct holt_peer *peer, uint64_t to,
   peer->last_bytes = bytes;
   peer->cursor = to;
   peer->unclean = peer->unclean && !clean;
-  holt__window_sent(&peer->window, to, bytes);
+  holt__pipeline_sent(&peer->window, to, bytes, replica->mono_ms);
   holt_walk_stop(&replica->rows, &peer->walk);
   if (clean) {
     holt__linger_begin(replica, peer);

@@ -5,6 +5,7 @@
 #include "sync/forward.h"
 #include "sync/kind.h"
 #include "sync/liveness.h"
+#include "sync/pipeline.h"
 #include "sync/repair.h"
 
 /* The peer whose session both ends of the header name, or NULL. */
@@ -322,7 +323,7 @@ apply_ack(struct holt_replica *replica, const struct holt_ack *ack,
     holt__peer_rewind(replica, peer, ack->cursor);
   } else if (ack->cursor >= peer->acked) {
     peer->acked = ack->cursor;
-    holt__window_acked(&peer->window, ack->cursor);
+    holt__pipeline_acked(peer, &peer->window, ack->cursor, replica->mono_ms);
   }
   holt__lag_look(replica, peer, replica->mono_ms);
   /* A message that ended half way may have brought all rows but not said that

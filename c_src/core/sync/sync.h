@@ -3,6 +3,7 @@
  *
  *     own.c       local processes, and changes to the local actor's rows
  *     stream.c    outgoing messages
+ *     pipeline.c  how many deltas may be in flight
  *     sync.c      incoming messages
  *     vector.c    version vectors and the digest
  *     rest.c      stops the vectors of idle links
@@ -54,9 +55,8 @@
 #include "sync/peer.h"
 #include "sync/voters.h"
 
-/* While a delta is under way to a peer, fewer changes than this wait for its
- * acknowledgement and leave together: at once when idle, in batches under
- * load. */
+/* While the pipeline to a peer is full, fewer changes than this wait for an
+ * acknowledgement and leave together: see pipeline.c. */
 #define HOLT_HOLD_CHANGES 256u
 
 /* How much one poll does of what may take long: rows freed, entries looked

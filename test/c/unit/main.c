@@ -50,6 +50,7 @@
   XX(vector)                                                                   \
   XX(detector)                                                                 \
   XX(rest)                                                                     \
+  XX(pipeline)                                                                 \
   XX(linger)                                                                   \
   XX(lag)                                                                      \
   XX(metrics)                                                                  \
