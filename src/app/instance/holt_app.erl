@@ -90,6 +90,7 @@ prep_stop(State) ->
     ok = each_instance(fun(Name) -> holt_entity_children:hand_over(Name, evacuate) end),
     ok = each_instance(fun(Name) -> holt_causal:flush(Name, pause) end),
     ok = each_instance(fun holt_replica:pause/1),
+    ok = holt_goodbye:finish(),
     State.
 
 -spec resume(Name :: atom()) -> ok.

@@ -30,6 +30,7 @@ init(Sources) ->
     ok = holt_singleton_sweeper:new_table(),
     ok = holt_wait:new_table(),
     ok = holt_janitor:new_table(),
+    ok = holt_goodbye:new_table(),
     ok = holt_members:new_table(),
     ok = holt_events_table:new(),
     ok = holt_log:new_table(),

@@ -5,9 +5,13 @@
 %% A member gives up its vote with its goodbye, and cannot repeat it later. So these messages wait
 %% for a busy connection, and the instance stops only when they have arrived. Each peer has its own
 %% sender, so that one blocked connection does not hold up the others.
+%%
+%% When the VM stops, that would take a round trip per instance. A connection keeps the order of its
+%% messages, so then only the last instance of each application waits, for all earlier ones too. As
+%% that one may be killed or never be stopped, the holt application waits once more.
 -module(holt_goodbye).
 
--export([say/3]).
+-export([new_table/0, say/3, finish/0]).
 
 %% The longest wait for all peers. The instance's root kills its replica process after 5 s.
 -define(WAIT_MS, 4000).
@@ -18,17 +22,66 @@
 
 -type message() :: {pid(), {holt_data, Header :: binary(), Body :: binary()}}.
 
+%% @doc Creates the table for the calling process. It has a row `{{node, Node}}' for each node whose
+%% goodbyes have been left to a later wait, and `{finished}' once no such wait is to come.
+-spec new_table() -> ok.
+new_table() ->
+    ?MODULE = ets:new(?MODULE, [named_table, public]),
+    ok.
+
 %% @doc Sends what the native code has left to send. `Perform' gets all other effects.
 -spec say(Name :: atom(), holt_links:links(), Perform :: fun((holt_nif:effect()) -> term())) -> ok.
 say(Name, Links, Perform) ->
     Deadline = holt_deadline:new(?WAIT_MS),
     Messages = collect(Name, Links, Perform, ?POLLS_MAX),
-    ByPeer = maps:groups_from_list(fun({Pid, _}) -> Pid end, Messages),
-    Senders = [
-        {node(Pid), spawn_monitor(fun() -> deliver(node(Pid), Own) end)}
-     || {Pid, Own} <- maps:to_list(ByPeer)
-    ],
-    lists:foreach(fun({Node, Sender}) -> await(Node, Sender, Deadline) end, Senders).
+    ByNode = maps:groups_from_list(fun({Pid, _}) -> node(Pid) end, Messages),
+    Nodes = maps:keys(ByNode),
+    ok = for_each_node(fun(Node) -> send(map_get(Node, ByNode)) end, Nodes, Deadline),
+    case is_followed(Name) andalso defer(Nodes) of
+        true -> ok;
+        false -> await_arrival(Nodes ++ deferred(), Deadline)
+    end.
+
+%% @doc Waits for the goodbyes so far. An instance that stops later waits for its own.
+-spec finish() -> ok.
+finish() ->
+    try ets:insert(?MODULE, {finished}) of
+        true -> await_arrival(deferred(), holt_deadline:new(?WAIT_MS))
+    catch
+        %% holt_sup has crashed.
+        error:badarg -> ok
+    end.
+
+%% Returns whether the VM is about to stop another instance of the caller's application.
+-spec is_followed(Name :: atom()) -> boolean().
+is_followed(Name) ->
+    IsSibling = fun({Other, _OrphanMs}) -> Other =/= Name andalso is_in_own_application(Other) end,
+    element(1, init:get_status()) =:= stopping andalso lists:any(IsSibling, holt_nif:instances()).
+
+-spec is_in_own_application(Instance :: atom()) -> boolean().
+is_in_own_application(Name) ->
+    Root = whereis(Name),
+    is_pid(Root) andalso process_info(Root, group_leader) =:= {group_leader, group_leader()}.
+
+%% Returns whether a later wait will include these nodes. Like finish/0 it writes before it reads,
+%% so if the two run at once, at least one sees the other.
+-spec defer([node()]) -> boolean().
+defer(Nodes) ->
+    try
+        true = ets:insert(?MODULE, [{{node, Node}} || Node <- Nodes]),
+        not ets:member(?MODULE, finished)
+    catch
+        %% The holt application has stopped first.
+        error:badarg -> false
+    end.
+
+-spec deferred() -> [node()].
+deferred() ->
+    try
+        [Node || {{node, Node}} <- ets:tab2list(?MODULE)]
+    catch
+        error:badarg -> []
+    end.
 
 -spec collect(atom(), holt_links:links(), fun(), non_neg_integer()) -> [message()].
 collect(_Name, _Links, _Perform, 0) ->
@@ -58,20 +111,28 @@ messages(Effect, _Links, Perform) ->
     _ = Perform(Effect),
     [].
 
-%% A VM that halts discards what it has not written. The peer's VM answers the monitor after it has
-%% received the messages.
--spec deliver(node(), [message()]) -> ok.
-deliver(Node, Messages) ->
-    Results = [erlang:send(Pid, Message, [noconnect]) || {Pid, Message} <- Messages],
-    case lists:member(noconnect, Results) of
-        true ->
-            ok;
-        false ->
-            Monitor = monitor(process, {holt_no_such_process, Node}),
-            receive
-                {'DOWN', Monitor, process, _, _} -> ok
-            end
+-spec send([message()]) -> ok.
+send(Messages) ->
+    lists:foreach(fun({Pid, Message}) -> erlang:send(Pid, Message, [noconnect]) end, Messages).
+
+%% A VM that halts discards what it has not written. A monitor would dial a node that has gone.
+-spec await_arrival([node()], holt_deadline:deadline()) -> ok.
+await_arrival(Nodes, Deadline) ->
+    Connected = [Node || Node <- nodes(connected), lists:member(Node, Nodes)],
+    for_each_node(fun round_trip/1, Connected, Deadline).
+
+%% The peer's VM answers the monitor after it has received all earlier messages.
+-spec round_trip(node()) -> ok.
+round_trip(Node) ->
+    Monitor = monitor(process, {holt_no_such_process, Node}),
+    receive
+        {'DOWN', Monitor, process, _, _} -> ok
     end.
+
+-spec for_each_node(fun((node()) -> ok), [node()], holt_deadline:deadline()) -> ok.
+for_each_node(Fun, Nodes, Deadline) ->
+    Senders = [{Node, spawn_monitor(fun() -> Fun(Node) end)} || Node <- Nodes],
+    lists:foreach(fun({Node, Sender}) -> await(Node, Sender, Deadline) end, Senders).
 
 %% A suspect node may only be paused, and is still a member. If this VM halted before that node read
 %% again, the queued goodbye would be lost and the node would keep counting this member's vote. So
