@@ -310,7 +310,7 @@ flush(Name, Why) ->
             true -> ?WITH_HEIR_MS;
             false -> ?WAIT_MS
         end,
-    case holt_nif:fence(Name, Why =:= stop) =:= true andalso holt_replica:barrier(Name, Ms) of
+    case holt_nif:fence(Name, Why =:= stop) =:= true andalso await_acks(Name, Why, Ms) of
         {error, timeout} when not HasHeir ->
             _ = [
                 ?LOG_WARNING(
@@ -328,6 +328,26 @@ flush(Name, Why) ->
         _ ->
             ok
     end.
+
+%% A barrier also waits for a supervisor's attributes, and its stop has just changed its weight.
+%% The goodbye makes that round trip unnecessary, but only for peers that have a connection.
+-spec await_acks(Name :: atom(), stop | pause, Ms :: pos_integer()) ->
+    ok | {error, timeout | no_instance}.
+await_acks(Name, Why, Ms) ->
+    case Why =:= stop andalso have_all_acked(holt_nif:version(Name), holt_nif:info(Name)) of
+        true -> ok;
+        false -> holt_replica:barrier(Name, Ms)
+    end.
+
+-spec have_all_acked(Version :: tuple(), Info :: map() | holt_nif:invalid()) -> boolean().
+have_all_acked({_Actor, Seq}, #{peers := Peers} = Info) ->
+    Done = [Member || #{member := Member, up := true, acked := Acked} <- Peers, Acked >= Seq],
+    IsDone = fun(#{member := Member, sight := Sight}) ->
+        Sight =:= connected andalso lists:member(Member, Done)
+    end,
+    lists:all(IsDone, holt_view:present(Info));
+have_all_acked(_Version, {invalid, _}) ->
+    false.
 
 %% @doc Notes that a member which stays has all entries of a map that is about to stop, and that the
 %% others can get them from there.  The note holds for this run of the map, whose writers must have
