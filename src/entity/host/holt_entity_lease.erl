@@ -28,7 +28,9 @@
     %% The time of its next claim, and the callers that wait for that.
     at :: integer(),
     callers = [] :: [gen_server:from()],
-    is_stopping = false :: boolean()
+    is_stopping = false :: boolean(),
+    %% The release of a type that has stopped without waiting for it.
+    last_claim = none :: holt_postgres_lease:claim() | none
 }).
 
 -record(data, {started :: integer(), types = #{} :: #{module() => #type{}}}).
@@ -58,20 +60,46 @@ note_due_row(#{host := Table} = Config) ->
 %% @doc Begins or ends the claims, if this member has begun or ceased to take entities.
 -spec review(config()) -> ok.
 review(#{is_postgres := true, sandbox := false} = Config) ->
-    try
-        gen_server:cast(server(Config), {review, Config})
-    catch
-        exit:_HoltNotRunning -> ok
-    end;
+    cast({review, Config}, Config);
 review(_Config) ->
     ok.
 
 %% @doc Leaves the lease to the other members, or ends it if this is the last.
+%%
+%% When the VM stops, only the last type that holds a lease in the table waits, which keeps the pool
+%% running for the earlier releases too.  So the stop does not take a round trip per type.
 -spec release(config()) -> ok.
 release(Config) ->
-    case is_held(Config) of
-        true -> call(release, Config, ?RELEASE_MS);
-        false -> ok
+    case {is_held(Config), is_followed(Config)} of
+        {true, true} -> release_later(Config);
+        {true, false} -> call(release, Config, ?RELEASE_MS);
+        {false, _} -> ok
+    end.
+
+-spec is_followed(config()) -> boolean().
+is_followed(#{name := Name, store := Store}) ->
+    Server = holt_entity_store:leases(Store),
+    WillWait = fun(#{name := Other, store := Its} = Config) ->
+        Other =/= Name andalso holt_entity_store:leases(Its) =:= Server andalso is_held(Config)
+    end,
+    element(1, init:get_status()) =:= stopping andalso
+        lists:any(WillWait, holt_entity_config:hosted()).
+
+%% The members are read here, since the type may be gone when the server has its turn.  As in
+%% plan/2, a member without a quorum leaves the row alone.
+-spec release_later(config()) -> ok.
+release_later(#{supervisor := Sup, poll_ms := PollMs} = Config) ->
+    case holt_nif:children_quorate(Sup) of
+        true -> cast({release, Config, holt_entity_leasing:release(actors(Sup), PollMs)}, Config);
+        _ -> ok
+    end.
+
+-spec cast(Message :: tuple(), config()) -> ok.
+cast(Message, Config) ->
+    try
+        gen_server:cast(server(Config), Message)
+    catch
+        exit:_HoltNotRunning -> ok
     end.
 
 -spec call(claim | release, config(), timeout()) -> ok.
@@ -145,6 +173,9 @@ handle_cast({review, Config}, Data) ->
         Plan when Plan =:= claim; Plan =:= yield -> wait(store(Type, Data));
         _Ends -> wait(store(Type#type{at = Now}, Data))
     end;
+handle_cast({release, Config, Claim}, Data) ->
+    Type = find(Config, Data),
+    wait(store(Type#type{at = holt_deadline:new(0), last_claim = Claim}, Data));
 handle_cast(_Message, Data) ->
     wait(Data).
 
@@ -185,6 +216,8 @@ store(#type{config = #{name := Name}} = Type, #data{types = Types} = Data) ->
 %% A member that can wake no entity must not keep another cluster from that.  Without a quorum it
 %% leaves the row alone, since the other side of a netsplit may be renewing it.
 -spec plan(NowMs :: integer(), #type{}) -> plan().
+plan(_Now, #type{last_claim = Claim}) when Claim =/= none ->
+    release;
 plan(Now, #type{config = #{supervisor := Sup, host := HostName} = Config, host = Host} = Type) ->
     IsRunning = is_pid(Host) andalso whereis(HostName) =:= Host,
     IsMember = IsRunning andalso is_wanted(Config) andalso holt_nif:children_quorate(Sup) =:= true,
@@ -201,14 +234,16 @@ plan(Now, #type{config = #{supervisor := Sup, host := HostName} = Config, host =
 send(Planned) ->
     IsSent = fun({Plan, _Type}) -> Plan =:= claim orelse Plan =:= release end,
     {Sent, Unsent} = lists:partition(IsSent, Planned),
-    Events = events([claim(Plan, Config) || {Plan, #type{config = Config}} <- Sent]),
+    Events = events([claim(Plan, Type) || {Plan, Type} <- Sent]),
     [{Plan, Type, Event} || {{Plan, Type}, Event} <- lists:zip(Sent, Events)] ++
         [{Plan, Type, none} || {Plan, Type} <- Unsent].
 
--spec claim(claim | release, config()) -> {holt_entity_store:store(), holt_postgres_lease:claim()}.
-claim(claim, #{store := Store, supervisor := Sup, poll_ms := PollMs}) ->
+-spec claim(claim | release, #type{}) -> {holt_entity_store:store(), holt_postgres_lease:claim()}.
+claim(claim, #type{config = #{store := Store, supervisor := Sup, poll_ms := PollMs}}) ->
     {Store, holt_entity_leasing:claim(actors(Sup), PollMs)};
-claim(release, #{store := Store, supervisor := Sup, poll_ms := PollMs}) ->
+claim(release, #type{config = #{store := Store}, last_claim = Claim}) when Claim =/= none ->
+    {Store, Claim};
+claim(release, #type{config = #{store := Store, supervisor := Sup, poll_ms := PollMs}}) ->
     {Store, holt_entity_leasing:release(actors(Sup), PollMs)}.
 
 -spec events([{holt_entity_store:store(), holt_postgres_lease:claim()}]) ->
