@@ -217,6 +217,8 @@ handle_info({holt, Ref, _Token, Changes}, #data{ref = Ref} = Data) ->
     {noreply, Data};
 handle_info(look, Data) ->
     {noreply, look(Data)};
+handle_info(has_run, Data) ->
+    {noreply, tell_refused(follow(Data))};
 handle_info(check_stalls, #data{name = Name, stalls = Stalls} = Data) ->
     {noreply, Data#data{stalls = holt_stalls:check(Name, Stalls)}};
 handle_info(_Message, Data) ->

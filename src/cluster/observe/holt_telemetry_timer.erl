@@ -77,12 +77,12 @@ instance(Name, _Known) ->
 -spec look(Name :: atom(), holt_bell:audience(), #instance{}) -> #instance{}.
 look(Name, Audience, #instance{replica = Replica, events = Events, seen = Before} = Instance) ->
     Work = [process_info(Pid, reductions) || Pid <- [whereis(Replica)], is_pid(Pid)],
+    _ = holt_bell:is_current(Name, Audience) orelse notify(look, Instance),
     case {Work, whereis(Events)} of
         Before ->
-            _ = holt_bell:is_current(Name, Audience) orelse notify(look, Instance),
             Instance;
         Seen ->
-            ok = notify(look, Instance),
+            ok = notify(has_run, Instance),
             Instance#instance{seen = Seen, has_run = true}
     end.
 
@@ -93,7 +93,7 @@ check_stalls(true, #instance{has_run = true} = Instance) ->
 check_stalls(_IsDue, Instance) ->
     Instance.
 
--spec notify(look | check_stalls, #instance{}) -> ok.
+-spec notify(look | has_run | check_stalls, #instance{}) -> ok.
 notify(Message, #instance{telemetry = Name}) ->
     _ = [Pid ! Message || Pid <- [whereis(Name)], is_pid(Pid)],
     ok.

@@ -9,11 +9,13 @@
 -define(ASK_MS, 5000).
 
 %% @doc Handles an event of a map's or supervisor's replica process.  An old member ignores our
-%% hello and repeats its own only rarely, so each hello comes with a request that it rejects.
+%% hello and repeats its own only rarely, so each hello comes with a request that it rejects,
+%% until the node is known to run a later release.
 -spec handle(holt_kind:event(), Name :: atom(), State) -> {ok, State} | unknown.
 handle({greeting, {_, Node} = Member, Links}, _Name, State) ->
     Request = {'$gen_call', {self(), {?MODULE, Member}}, protocol},
-    _ = lists:member(Node, nodes()) andalso holt_links:send(replica(Member), Request, Links),
+    MayBeOld = lists:member(Node, nodes()) andalso holt_release:is_before(Node, 2),
+    _ = MayBeOld andalso holt_links:send(replica(Member), Request, Links),
     {ok, State};
 handle({info, {{?MODULE, {Peer, Node}}, Reply}}, Name, State) when is_atom(Peer), is_atom(Node) ->
     _ = is_integer(Reply) orelse found(Name, {Peer, Node}),
