@@ -201,9 +201,10 @@ struct holt_peer {
   struct holt_walk walk; /* The first row beyond the cursor, when active. */
   struct holt_window window;
 
-  /* The shortest recent round trip, and when that expires: pipeline.c. */
-  uint64_t trip_ms;
-  uint64_t trip_until_ms;
+  /* Its distance: pipeline.c. */
+  uint64_t trip_ms;       /* The shortest recent round trip, */
+  uint64_t trip_until_ms; /* and when that expires. */
+  uint64_t acked_at_ms;   /* The last acknowledgement of a delta. */
 
   /* The streams of others: forward.c, follow.c. */
   struct holt_follower *followers; /* Of those that we forward to it. */

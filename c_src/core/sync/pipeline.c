@@ -27,9 +27,13 @@ holt__pipeline_sent(struct holt_window *window, uint64_t mark, size_t bytes,
 }
 
 static void
-note_trip(struct holt_peer *peer, uint64_t trip_ms, uint64_t now_ms)
+note_trip(struct holt_peer *peer, uint64_t sent_ms, uint64_t now_ms)
 {
-  if (trip_ms <= peer->trip_ms || now_ms >= peer->trip_until_ms) {
+  const uint64_t trip_ms = holt_until(now_ms, sent_ms);
+  const bool is_stale = now_ms >= peer->trip_until_ms ||
+                        sent_ms >= peer->acked_at_ms + HOLT_TRIP_PAUSE_MS;
+  peer->acked_at_ms = now_ms;
+  if (trip_ms <= peer->trip_ms || is_stale) {
     peer->trip_ms = trip_ms;
     peer->trip_until_ms = now_ms + HOLT_TRIP_KEPT_MS;
   }
@@ -41,7 +45,7 @@ holt__pipeline_acked(struct holt_peer *peer, struct holt_window *window,
 {
   for (uint32_t i = 0; i < window->count && window->messages[i].mark <= mark;
        i++) {
-    note_trip(peer, holt_until(now_ms, window->messages[i].sent_ms), now_ms);
+    note_trip(peer, window->messages[i].sent_ms, now_ms);
   }
   holt__window_acked(window, mark);
 }

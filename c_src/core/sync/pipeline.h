@@ -8,8 +8,10 @@
  * first one. */
 #define HOLT_DELTAS_PER_MS 8u
 
-/* For so long, only a shorter round trip replaces the one that is known. */
-#define HOLT_TRIP_KEPT_MS 1000u
+/* A longer round trip replaces the known one only at this age, or after such a
+ * pause in the traffic, when no queue can have caused it. */
+#define HOLT_TRIP_KEPT_MS 30000u
+#define HOLT_TRIP_PAUSE_MS 1000u
 
 /* Returns whether a small delta may follow those in a window of this peer. */
 bool holt__pipeline_has_room(const struct holt_peer *peer,

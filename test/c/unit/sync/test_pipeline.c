@@ -52,7 +52,7 @@ expect_in_flight(void (*history)(struct fixture *), unsigned deltas)
     pair_begin(&f.maps.pair, &f.maps.heap,
                f.is_map ? HOLT_POLICY_MAP : HOLT_POLICY_UNIQUE_KEEP_NEWEST, 2,
                2);
-    pair_wait(&f.maps.pair, HOLT_TRIP_KEPT_MS);
+    pair_wait(&f.maps.pair, HOLT_TRIP_PAUSE_MS);
     history(&f);
     CU_ASSERT_EQUAL(write_singly(&f, WRITES), deltas);
     pair_run(&f.maps.pair);
@@ -91,9 +91,9 @@ deltas_in_flight_grow_with_the_distance(void)
 static void
 near_and_often_late(struct fixture *f)
 {
+  near(f);
   for (unsigned i = 0; i < 8; i++) {
-    make_trip(f, 0);
-    make_trip(f, HOLT_TRIP_KEPT_MS / 2);
+    make_trip(f, HOLT_TRIP_PAUSE_MS);
   }
 }
 
@@ -107,8 +107,17 @@ static void
 moves_away(struct fixture *f)
 {
   near(f);
-  pair_wait(&f->maps.pair, HOLT_TRIP_KEPT_MS);
+  pair_wait(&f->maps.pair, HOLT_TRIP_PAUSE_MS);
   far(f);
+}
+
+static void
+moves_away_without_a_pause(struct fixture *f)
+{
+  near(f);
+  for (unsigned i = 0; i < 100; i++) {
+    make_trip(f, HOLT_TRIP_KEPT_MS / 100);
+  }
 }
 
 static void
@@ -122,6 +131,7 @@ static void
 distance_may_change(void)
 {
   expect_in_flight(moves_away, HOLT_INFLIGHT_MAX);
+  expect_in_flight(moves_away_without_a_pause, HOLT_INFLIGHT_MAX);
   expect_in_flight(comes_near, 1);
 }
 
