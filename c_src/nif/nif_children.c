@@ -149,6 +149,43 @@ nif_child_give(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return change_end(&call, 0, rv, seq);
 }
 
+/* child_pass(Name, Id, ValueBin, Actor | 0) -> as child_run().
+ *
+ * Both changes are made under one lock, so they go out in one delta. */
+ERL_NIF_TERM
+nif_child_pass(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  ErlNifBinary value;
+  ErlNifUInt64 to;
+  if (enif_inspect_binary(env, argv[2], &value) == 0 ||
+      enif_get_uint64(env, argv[3], &to) == 0) {
+    return enif_make_badarg(env);
+  }
+  if (nif_too_heavy(value.size)) {
+    return nif_go_dirty(env, "child_pass", nif_child_pass, argc, argv);
+  }
+  struct nif_call call;
+  ERL_NIF_TERM answer;
+  if (!nif_call_begin(&call, env, NIF_CHILDREN, argc, argv, "child_pass",
+                      nif_child_pass, &answer)) {
+    return answer;
+  }
+  if (!nif_lock_for_write(env, call.instance)) {
+    return nif_call_closed(&call);
+  }
+  struct holt_replica *const replica = call.instance->replica;
+  const uint8_t *const id = holt_key_bytes(&call.key);
+  const size_t id_size = holt_key_size(&call.key);
+  const struct holt_time now = nif_now(env);
+  uint64_t seq = 0;
+  int rv = holt_child_run(replica, &now, id, id_size, value.data, value.size,
+                          false, &seq);
+  if (rv == 0) {
+    rv = holt_child_give(replica, &now, id, id_size, to, &seq);
+  }
+  return change_end(&call, value.size, rv, seq);
+}
+
 static ERL_NIF_TERM
 term_of_state(const struct holt_child *child)
 {
@@ -364,10 +401,28 @@ scan_step(struct nif_scan *scan, uint64_t cursor)
                        &scan->list);
 }
 
-/* children(Name, Cursor) ->
- *     {[{Id, State, ValueBin}], NextCursor | done} | {invalid, Reason}. */
-ERL_NIF_TERM
-nif_children(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+static bool
+list_owner(void *user, const struct holt_view *view)
+{
+  struct nif_list *const list = user;
+  struct holt_child child;
+  holt_child_of_view(list->instance->replica, view, &child);
+  nif_list_add(list, child.member != NULL
+                       ? nif_member_term(list->env, child.member)
+                       : nif_atoms.undefined);
+  return true;
+}
+
+static uint64_t
+owners_step(struct nif_scan *scan, uint64_t cursor)
+{
+  return holt_map_scan(scan->list.instance->replica, cursor, list_owner,
+                       &scan->list);
+}
+
+static ERL_NIF_TERM
+scan_records(ErlNifEnv *env, struct nif_scan *scan, const char *name, nif_fn fn,
+             int argc, const ERL_NIF_TERM argv[])
 {
   ErlNifUInt64 cursor;
   if (enif_get_uint64(env, argv[1], &cursor) == 0 || cursor > UINT32_MAX) {
@@ -379,12 +434,29 @@ nif_children(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   if (instance == NULL) {
     return answer;
   }
-  struct nif_scan scan = { .step = scan_step };
-  nif_list_init(&scan.list, env, instance);
-  answer = nif_scan_answer(&scan, instance, cursor, "children", nif_children,
-                           argc, argv);
+  nif_list_init(&scan->list, env, instance);
+  answer = nif_scan_answer(scan, instance, cursor, name, fn, argc, argv);
   nif_instance_put(instance);
   return answer;
+}
+
+/* children(Name, Cursor) ->
+ *     {[{Id, State, ValueBin}], NextCursor | done} | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_children(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  struct nif_scan scan = { .step = scan_step };
+  return scan_records(env, &scan, "children", nif_children, argc, argv);
+}
+
+/* children_owners(Name, Cursor) ->
+ *     {[Member | undefined], NextCursor | done} | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_children_owners(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  struct nif_scan scan = { .step = owners_step };
+  return scan_records(env, &scan, "children_owners", nif_children_owners, argc,
+                      argv);
 }
 
 /* children_count(Name) -> {Known, Here} | {invalid, Reason}. */

@@ -16,6 +16,8 @@ ERL_NIF_TERM nif_child_displaced(ErlNifEnv *env, int argc,
                                  const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_child_renew(ErlNifEnv *env, int argc,
                              const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_child_pass(ErlNifEnv *env, int argc,
+                            const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_child_give(ErlNifEnv *env, int argc,
                             const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_child_get(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
@@ -36,6 +38,8 @@ ERL_NIF_TERM nif_child_origin(ErlNifEnv *env, int argc,
                               const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_children_members(ErlNifEnv *env, int argc,
                                   const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_children_owners(ErlNifEnv *env, int argc,
+                                 const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_children_count(ErlNifEnv *env, int argc,
                                 const ERL_NIF_TERM argv[]);
 

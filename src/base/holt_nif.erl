@@ -71,12 +71,14 @@
     child_displaced/2,
     child_renew/2,
     child_give/3,
+    child_pass/4,
     child_may_move/2,
     child_origin/2,
     children_members/1,
     child_get/2,
     child_line/3,
     children/2,
+    children_owners/2,
     children_count/1,
     children_quorate/1
 ]).
@@ -628,6 +630,11 @@ child_is_unsettled(_Name, _Id) -> erlang:nif_error(not_loaded).
     {ok, seq()} | {error, not_found | exists} | invalid().
 child_give(_Name, _Id, _To) -> erlang:nif_error(not_loaded).
 
+%% @doc Does {@link child_run/4} for a known child and, if that succeeds, {@link child_give/3}.
+-spec child_pass(Name :: atom(), Id :: term(), Value :: binary(), To :: actor() | 0) ->
+    {ok, seq()} | {error, exists | not_found} | too_large() | invalid().
+child_pass(_Name, _Id, _Value, _To) -> erlang:nif_error(not_loaded).
+
 %% @doc Is it ours, and so surely that we may give it away?
 -spec child_may_move(Name :: atom(), Id :: term()) -> boolean() | invalid().
 child_may_move(_Name, _Id) -> erlang:nif_error(not_loaded).
@@ -654,6 +661,11 @@ child_line(_Name, _Id, _Max) -> erlang:nif_error(not_loaded).
     {[{Id :: term(), child_state(), Value :: binary()}], Next :: pos_integer() | done}
     | invalid().
 children(_Name, _Cursor) -> erlang:nif_error(not_loaded).
+
+%% @doc Scans as {@link children/2} does, but returns only the owner of each child.
+-spec children_owners(Name :: atom(), Cursor :: non_neg_integer()) ->
+    {[member() | undefined], Next :: pos_integer() | done} | invalid().
+children_owners(_Name, _Cursor) -> erlang:nif_error(not_loaded).
 
 %% @doc Children that have not ended, and how many of them this member is to run.
 -spec children_count(Name :: atom()) ->
