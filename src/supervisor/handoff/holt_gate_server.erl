@@ -30,6 +30,7 @@
     | {open | exited, pid()}.
 %% A node that has yet to acknowledge, or a process below whose gate is closing.
 -type awaited() :: node() | pid().
+-type closing() :: #{pid() => reference()}.
 -type peer_state() :: idle | silent | {asked, Timer :: reference()}.
 
 %% The closed gate of a local process.
@@ -46,7 +47,8 @@
 -record(data, {
     %% A process per node sends to it, so that a busy connection holds up nothing else.
     peers = #{} :: #{node() => {Sender :: pid(), peer_state()}},
-    outbox = #{} :: #{node() => [item()]},
+    %% Runs of items with the same destination.  The latest run and item come first.
+    outbox = [] :: [{node() | all, [item()]}],
     closed = #{} :: #{pid() => #gate{}},
     %% The callers that an acknowledgement waits for.
     awaited = #{} :: #{Process :: pid() => #{Caller :: pid() => reference()}}
@@ -97,8 +99,8 @@ handle_cast(_Message, Data) ->
 
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
-handle_info(flush, #data{outbox = Outbox} = Data) ->
-    {noreply, maps:fold(fun send/3, Data#data{outbox = #{}}, Outbox)};
+handle_info(flush, Data) ->
+    {noreply, flush(Data)};
 handle_info({?SERVER, Peer, Items}, Data) when is_pid(Peer), length(Items) >= 0 ->
     {noreply, receive_items(node(Peer), Items, meet(Peer, Data))};
 handle_info({closed_below, Pid, Child, Ref}, Data) ->
@@ -146,7 +148,7 @@ sweep() ->
 
 -spec close(pid(), holt_gate:move(), Keeper :: pid(), reference(), #data{}) -> #data{}.
 close(Pid, #{below := Below} = Move, Keeper, Ref, #data{peers = Peers, closed = Closed} = Data) ->
-    Nodes = [node() | [Node || {Node, {_, State}} <- maps:to_list(Peers), is_awaited(Node, State)]],
+    Nodes = [node() | responsive(Peers)],
     Monitor =
         case Closed of
             #{Pid := #gate{monitor = Earlier}} -> Earlier;
@@ -154,11 +156,12 @@ close(Pid, #{below := Below} = Move, Keeper, Ref, #data{peers = Peers, closed = 
         end,
     Awaited = maps:from_keys(Below ++ Nodes, []),
     Gate = #gate{keeper = Keeper, ref = Ref, monitor = Monitor, move = Move, awaited = Awaited},
-    lists:foldl(fun broadcast/2, Data#data{closed = Closed#{Pid => Gate}}, close_items(Pid, Gate)).
+    post(all, close_items(Pid, Gate), Data#data{closed = Closed#{Pid => Gate}}).
 
--spec is_awaited(node(), peer_state()) -> boolean().
-is_awaited(Node, State) ->
-    State =/= silent andalso holt_heartbeat:state(Node) =/= silent.
+-spec responsive(Peers :: #{node() => {pid(), peer_state()}}) -> [node()].
+responsive(Peers) ->
+    Silent = [Node || Node <- holt_heartbeat:suspects(), holt_heartbeat:state(Node) =:= silent],
+    [Node || {Node, {_, State}} <- maps:to_list(Peers), State =/= silent] -- Silent.
 
 -spec close_items(pid(), #gate{}) -> [item()].
 close_items(Pid, #gate{ref = Ref, move = #{moving := Moving, linked := []}}) ->
@@ -217,7 +220,7 @@ finish(How, Pid, #data{closed = Closed} = Data) ->
         {#gate{monitor = Monitor, move = #{below := Below}} = Gate, Rest} ->
             true = demonitor(Monitor),
             ok = notify_above(Pid, Gate),
-            Finished = broadcast({How, Pid}, Data#data{closed = Rest}),
+            Finished = post(all, [{How, Pid}], Data#data{closed = Rest}),
             lists:foldl(fun(Of, Acc) -> finish(How, Of, Acc) end, Finished, Below);
         error ->
             Data
@@ -229,11 +232,20 @@ finish(How, Pid, #data{closed = Closed} = Data) ->
 %% A node closes and opens only the gates of its own processes.
 -spec receive_items(node(), [item() | term()], #data{}) -> #data{}.
 receive_items(Node, Items, Data) ->
-    Applied = lists:foldl(fun(Item, Acc) -> apply_item(Item, Node, Acc) end, Data, Items),
-    case [Pid || {close, Pid, _} <- Items, is_pid(Pid), node(Pid) =:= Node] of
-        [] -> Applied;
-        Closing -> await_callers(maps:from_keys(Closing, []), post(Node, seen, Applied))
-    end.
+    receive_items(Node, Items, #{}, Data).
+
+-spec receive_items(node(), [item() | term()], closing(), #data{}) -> #data{}.
+receive_items(Node, [{close, Pid, Ref} | Rest], Closing, Data) when
+    is_pid(Pid), node(Pid) =:= Node
+->
+    true = ets:insert(?GATES, {Pid, {closed, Ref}}),
+    receive_items(Node, Rest, Closing#{Pid => Ref}, Data);
+receive_items(Node, [Item | Rest], Closing, Data) ->
+    receive_items(Node, Rest, Closing, apply_item(Item, Node, Data));
+receive_items(_Node, [], Closing, Data) when Closing =:= #{} ->
+    Data;
+receive_items(Node, [], Closing, Data) ->
+    await_callers(Node, Closing, Data).
 
 -spec apply_item(item() | term(), node(), #data{}) -> #data{}.
 apply_item({done, Pid, Ref}, Node, Data) ->
@@ -249,11 +261,8 @@ apply_item({moving, Pid, Moving}, Node, Data) when is_pid(Pid), node(Pid) =:= No
 apply_item({linked, Pid, Linked}, _Node, Data) when is_pid(Pid), length(Linked) >= 0 ->
     %% A chain of links may lead on to other nodes.  They get the news ahead of this node's `done'.
     Further = holt_linked:mark(Pid, Linked),
-    Post = fun(Node, Acc) -> post(Node, {linked, Pid, Further ++ Linked}, Acc) end,
+    Post = fun(Node, Acc) -> post(Node, [{linked, Pid, Further ++ Linked}], Acc) end,
     lists:foldl(Post, Data, lists:usort([node(Of) || Of <- Further]));
-apply_item({close, Pid, Ref}, Node, Data) when is_pid(Pid), node(Pid) =:= Node ->
-    true = ets:insert(?GATES, {Pid, {closed, Ref}}),
-    Data;
 apply_item({open, Pid}, Node, Data) when is_pid(Pid), node(Pid) =:= Node ->
     true = ets:delete(?GATES, Pid),
     ok = holt_wait:wake(holt_gate, Pid),
@@ -268,16 +277,17 @@ apply_item(_Item, _Node, Data) ->
 expire(Pid) ->
     ets:insert(?GATES, {Pid, holt_deadline:new(?SWEEP_MS)}).
 
-%% The callers are searched once for a whole batch.
--spec await_callers(Closing :: #{pid() => []}, #data{}) -> #data{}.
-await_callers(Closing, Data) ->
+%% The callers are searched once for a whole batch.  If that has also opened a gate again, its node
+%% ignores the answer.
+-spec await_callers(node(), closing(), #data{}) -> #data{}.
+await_callers(Node, Closing, Data) ->
     Inside = [{Caller, Pid} || {Caller, Pid, _} <- callers(), is_map_key(Pid, Closing)],
     #data{awaited = Awaited} = Awaiting = lists:foldl(fun await/2, Data, Inside),
     Answer = fun
-        (Pid, Acc) when is_map_key(Pid, Awaited) -> answer(waiting, Pid, Acc);
-        (Pid, Acc) -> answer(done, Pid, Acc)
+        ({Pid, Ref}) when is_map_key(Pid, Awaited) -> {waiting, Pid, Ref};
+        ({Pid, Ref}) -> {done, Pid, Ref}
     end,
-    lists:foldl(Answer, Awaiting, maps:keys(Closing)).
+    post(Node, [seen | lists:map(Answer, maps:to_list(Closing))], Awaiting).
 
 %% An empty table may have many buckets.
 -spec callers() -> [{Caller :: pid(), Process :: pid(), IsAwaited :: boolean()}].
@@ -309,7 +319,7 @@ left(Caller, Pid, #data{awaited = Awaited} = Before) ->
     case maps:take(Caller, maps:get(Pid, Awaited, #{})) of
         {Monitor, Others} when Others =:= #{} ->
             true = demonitor(Monitor),
-            answer(done, Pid, Data#data{awaited = maps:remove(Pid, Awaited)});
+            acknowledge(Pid, Data#data{awaited = maps:remove(Pid, Awaited)});
         {Monitor, Others} ->
             true = demonitor(Monitor),
             Data#data{awaited = Awaited#{Pid := Others}};
@@ -331,10 +341,10 @@ unjoin(_Caller, _Pid, Data) ->
     Data.
 
 %% The gate may have been opened since.
--spec answer(waiting | done, pid(), #data{}) -> #data{}.
-answer(Progress, Pid, Data) ->
+-spec acknowledge(pid(), #data{}) -> #data{}.
+acknowledge(Pid, Data) ->
     case ets:lookup(?GATES, Pid) of
-        [{_, {closed, Ref}}] -> post(node(Pid), {Progress, Pid, Ref}, Data);
+        [{_, {closed, Ref}}] -> post(node(Pid), [{done, Pid, Ref}], Data);
         _ -> Data
     end.
 
@@ -359,8 +369,7 @@ meet(Peer, #data{peers = Peers, closed = Closed} = Data) ->
     true = ets:insert(?GATES, {Node, peer}),
     Sender = spawn_link(fun() -> relay(Peer) end),
     Items = [hello | [Item || {Pid, Gate} <- maps:to_list(Closed), Item <- close_items(Pid, Gate)]],
-    Met = Data#data{peers = Peers#{Node => {Sender, idle}}},
-    lists:foldl(fun(Item, Acc) -> post(Node, Item, Acc) end, Met, Items).
+    post(Node, Items, Data#data{peers = Peers#{Node => {Sender, idle}}}).
 
 -spec relay(Peer :: pid()) -> no_return().
 relay(Peer) ->
@@ -381,33 +390,41 @@ forget(Node, #data{peers = Peers} = Data) ->
     lists:foreach(fun expire/1, Its),
     excuse(Node, Data#data{peers = Others}).
 
--spec broadcast(item(), #data{}) -> #data{}.
-broadcast(Item, #data{peers = Peers} = Data) ->
-    lists:foldl(fun(Node, Acc) -> post(Node, Item, Acc) end, Data, [node() | maps:keys(Peers)]).
-
 %% What is posted goes out together, after the messages that have already arrived.
--spec post(node(), item(), #data{}) -> #data{}.
-post(Node, Item, #data{outbox = Outbox} = Data) when Outbox =:= #{} ->
+-spec post(node() | all, [item()], #data{}) -> #data{}.
+post(To, Items, #data{outbox = []} = Data) ->
     self() ! flush,
-    Data#data{outbox = #{Node => [Item]}};
-post(Node, Item, #data{outbox = Outbox} = Data) ->
-    Data#data{outbox = Outbox#{Node => [Item | maps:get(Node, Outbox, [])]}}.
+    Data#data{outbox = [{To, lists:reverse(Items)}]};
+post(To, Items, #data{outbox = [{To, Latest} | Earlier]} = Data) ->
+    Data#data{outbox = [{To, lists:reverse(Items, Latest)} | Earlier]};
+post(To, Items, #data{outbox = Outbox} = Data) ->
+    Data#data{outbox = [{To, lists:reverse(Items)} | Outbox]}.
+
+%% A peer that is newer than an item for all gets that item too, ahead of the current gates.
+-spec flush(#data{}) -> #data{}.
+flush(#data{outbox = Outbox, peers = Peers} = Data) ->
+    Posts = lists:reverse(Outbox),
+    Send = fun(Node, Acc) ->
+        Its = [lists:reverse(Items) || {To, Items} <- Posts, To =:= Node orelse To =:= all],
+        send(Node, lists:append(Its), Acc)
+    end,
+    lists:foldl(Send, Data#data{outbox = []}, maps:keys(Peers) ++ [node()]).
 
 -spec send(node(), [item()], #data{}) -> #data{}.
+send(_Node, [], Data) ->
+    Data;
 send(Node, Items, Data) when Node =:= node() ->
-    receive_items(Node, lists:reverse(Items), Data);
-send(Node, Items, #data{peers = Peers} = Data) when is_map_key(Node, Peers) ->
+    receive_items(Node, Items, Data);
+send(Node, Items, #data{peers = Peers} = Data) ->
     {Sender, State} = map_get(Node, Peers),
-    Sender ! {?SERVER, self(), lists:reverse(Items)},
+    Sender ! {?SERVER, self(), Items},
     case State =:= idle andalso lists:keymember(close, 1, Items) of
         true ->
             Timer = erlang:start_timer(?SILENT_MS, self(), {silent, Node}),
             set_state(Node, {asked, Timer}, Data);
         false ->
             Data
-    end;
-send(_Gone, _Items, Data) ->
-    Data.
+    end.
 
 -spec set_state(node(), peer_state(), #data{}) -> #data{}.
 set_state(Node, State, #data{peers = Peers} = Data) ->
