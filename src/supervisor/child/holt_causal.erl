@@ -112,17 +112,22 @@ inherit(Versions) ->
 %% @doc Returns what this node has written to all instances but `Except'.
 -spec versions(Except :: atom()) -> versions().
 versions(Except) ->
-    versions_of(lists:delete(Except, written())).
+    versions_of(written() -- [Except]).
 
 -spec versions_of(Instances :: [atom()]) -> versions().
 versions_of(Names) ->
-    maps:from_list([
-        {Actor, {Name, node(), Seq}}
-     || Name <- Names,
-        {Actor, Seq} <- [holt_nif:version(Name)],
-        is_integer(Seq),
-        Seq > 0
-    ]).
+    versions_of(Names, #{}).
+
+-spec versions_of(Instances :: [atom()], versions()) -> versions().
+versions_of([], Versions) ->
+    Versions;
+versions_of([Name | Rest], Versions) ->
+    case holt_nif:version(Name) of
+        {Actor, Seq} when is_integer(Seq), Seq > 0 ->
+            versions_of(Rest, Versions#{Actor => {Name, node(), Seq}});
+        _ ->
+            versions_of(Rest, Versions)
+    end.
 
 %% @doc Returns the versions that this node has yet to reach.  They come from a peer: malformed
 %% entries are left out, and so are instances that do not run here.

@@ -14,12 +14,12 @@
 -export([new/2, parse/2, encode/2, decode/1, is_proper/1]).
 -export([is_entity/1, is_patient/1, to_spec/1]).
 -export([pack/1, unpack/1, is_packed/1, token/1, token/2]).
--export([read/2, write/5, fold/3, seen/2, is_owner/3, is_presumed_dead/2]).
+-export([read/2, write/5, pass/6, fold/3, seen/2, is_owner/3, is_presumed_dead/2]).
 -export([move/1, moving/2, mentions/2]).
 -export([name_hash/2, names/1, with_names/2, has_same_names/2]).
 
 -export_type([child/0, state/0, move/0, restart/0, shutdown/0, options/0, refusal/0]).
--export_type([name_hash/0]).
+-export_type([name_hash/0, written/0]).
 
 -type restart() :: permanent | transient | temporary.
 -type shutdown() :: brutal_kill | timeout().
@@ -83,6 +83,9 @@
     failed => true
 }.
 -type name_hash() :: non_neg_integer().
+-type token() :: holt_twins:token() | none.
+-type how() :: (IsNew :: boolean()) | {pass, holt_nif:actor() | 0}.
+-type written() :: {ok, holt_nif:seq()} | exists | {error, term()}.
 -type options() :: #{ids := unique | generated, extra_keys => boolean(), _ => _}.
 %% The words of supervisor and of Elixir's DynamicSupervisor.
 -type refusal() ::
@@ -440,41 +443,55 @@ read(Name, Id) ->
 
 %% @doc Writes the record of a child that this member runs.  `exists': another member owns it, or
 %% it has ended meanwhile.
--spec write(Name :: atom(), Id :: term(), state(), child(), IsNew :: boolean()) ->
-    {ok, holt_nif:seq()} | exists | {error, term()}.
+-spec write(Name :: atom(), Id :: term(), state(), child(), IsNew :: boolean()) -> written().
 write(Name, Id, State, Child, IsNew) ->
     Token =
         case IsNew of
             true -> maps:get(token, Child, none);
             false -> token(Name, Id)
         end,
-    case run(Name, Id, State, Child, Token, IsNew) of
+    write(Name, Id, State, Child, Token, IsNew).
+
+%% @doc Writes the record of a known child, and gives the child to an actor, or with 0 to the next
+%% one in line.
+-spec pass(atom(), term(), state(), child(), token(), To :: holt_nif:actor() | 0) -> written().
+pass(Name, Id, State, Child, Token, To) ->
+    write(Name, Id, State, Child, Token, {pass, To}).
+
+-spec write(atom(), Id :: term(), state(), child(), token(), how()) -> written().
+write(Name, Id, State, Child, Token, How) ->
+    case run(Name, Id, State, Child, Token, How) of
         {ok, Seq} -> {ok, Seq};
         {error, Lost} when Lost =:= exists; Lost =:= not_found -> exists;
-        {error, {too_large, _, _}} = Error -> write_less(Name, Id, State, Child, IsNew, Error);
+        {error, {too_large, _, _}} = Error -> write_less(Name, Id, State, Child, Token, How, Error);
         {_, Reason} -> {error, Reason}
     end.
 
 %% A record that has no room for its token does without.
--spec run(atom(), Id :: term(), state(), child(), holt_twins:token() | none, IsNew :: boolean()) ->
+-spec run(atom(), Id :: term(), state(), child(), token(), how()) ->
     {ok, holt_nif:seq()} | {error | invalid, term()}.
-run(Name, Id, State, Child, Token, IsNew) ->
-    case holt_nif:child_run(Name, Id, encode(State, with_token(Token, Child)), IsNew) of
-        {error, {too_large, _, _}} when Token =/= none -> run(Name, Id, State, Child, none, IsNew);
-        Written -> Written
+run(Name, Id, State, Child, Token, How) ->
+    Value = encode(State, with_token(Token, Child)),
+    Written =
+        case How of
+            {pass, To} -> holt_nif:child_pass(Name, Id, Value, To);
+            IsNew -> holt_nif:child_run(Name, Id, Value, IsNew)
+        end,
+    case Written of
+        {error, {too_large, _, _}} when Token =/= none -> run(Name, Id, State, Child, none, How);
+        _ -> Written
     end.
 
 %% Extra keys and names must not cost a child its place whose specification fits without them.
--spec write_less(atom(), Id :: term(), state(), child(), IsNew :: boolean(), {error, term()}) ->
-    {ok, holt_nif:seq()} | exists | {error, term()}.
-write_less(Name, Id, State, Child, IsNew, Error) ->
+-spec write_less(atom(), term(), state(), child(), token(), how(), {error, term()}) -> written().
+write_less(Name, Id, State, Child, Token, How, Error) ->
     case holt_extra_keys:remove(Child) of
         Child when is_map_key(names, Child) ->
-            write(Name, Id, State, maps:remove(names, Child), IsNew);
+            write(Name, Id, State, maps:remove(names, Child), Token, How);
         Child ->
             Error;
         Plain ->
-            Written = write(Name, Id, State, Plain, IsNew),
+            Written = write(Name, Id, State, Plain, Token, How),
             _ = [holt_extra_keys:log_removal(Name, Id) || {ok, _} <- [Written]],
             Written
     end.
@@ -534,8 +551,10 @@ move(_State) -> #{}.
 
 %% @doc Returns the state of a child in this move.
 -spec moving(To :: holt_nif:member() | line, move()) -> state().
+moving(To, #{versions := Versions} = Move) when Versions =:= #{} ->
+    moving(To, maps:remove(versions, Move));
 moving(To, Move) ->
-    case maps:filter(fun(_, Value) -> Value =/= #{} end, maps:without([to, failing_since], Move)) of
+    case maps:remove(to, maps:remove(failing_since, Move)) of
         Carried when map_size(Carried) =:= 0 -> {moving, To};
         Carried -> {moving, Carried#{to => To}}
     end.

@@ -4,7 +4,7 @@
 %%
 %% ```
 %%   holt.my_sup.children           id --> its keeper, and its process or what it does instead
-%%   holt.my_sup.children.pids      the latest process of a child --> its id and its keeper
+%%   holt.my_sup.children.pids      the latest process of a child --> its id, keeper and function
 %%   holt.my_sup.children.keepers   a keeper --> the id of its child
 %%   holt.my_sup.children.settings  facts that all keepers share
 %%   holt.my_sup.children.states    see holt_held_states
@@ -19,11 +19,11 @@
 -include("holt_lineage.hrl").
 
 -export([new/1, bequeath/2, open/3, close/1, is_open/1, is_drained/1]).
--export([find/2, process/2, child_of/2, id_of/2, has_any/1, all/1]).
+-export([find/2, process/2, function/2, child_of/2, id_of/2, has_any/1, all/1]).
 -export([starting/1, start_of/2, is_own_start/2, tree/1, spawned/1]).
 -export([fact/2, facts/2, set_fact/3, swap_fact/4, forget_facts/2]).
 %% For keepers
--export([enter/2, enter/4, appoint/3, runs/3, says/3, has/2, leave/2]).
+-export([enter/2, enter/4, appoint/3, runs/4, says/3, has/2, leave/2]).
 %% Starts that take too long, and keepers that were killed
 -export([hurry/3, hurry/4, expire/3, interrupt/3]).
 -export([is_delegated/2, start_failed/2, start_phase/2, bury/3]).
@@ -150,6 +150,11 @@ find(Name, Id) ->
 process(Name, Id) ->
     [Pid || {_, _, Pid, _} <- rows(Name, Id), is_pid(Pid)].
 
+%% @doc Returns the function that has started a child's process, if that runs here.
+-spec function(config(), Id :: term()) -> holt_readiness:function_name() | none.
+function(#{table := Table, pids := Pids}, Id) ->
+    ?OR_ELSE(ets:lookup_element(Pids, ets:lookup_element(Table, Id, 3), 4), none).
+
 -spec rows(atom(), term()) -> [row()].
 rows(Name, Id) ->
     ?OR_ELSE(ets:lookup(table(Name), Id), []).
@@ -158,7 +163,7 @@ rows(Name, Id) ->
 -spec child_of(Name :: atom(), pid()) -> {ok, Id :: term(), Keeper :: pid()} | error.
 child_of(Name, Pid) ->
     case ?OR_ELSE(ets:lookup(map_get(pids, holt_children:config(Name)), Pid), []) of
-        [{_, Id, Keeper}] -> {ok, Id, Keeper};
+        [{_, Id, Keeper, _}] -> {ok, Id, Keeper};
         [] -> error
     end.
 
@@ -203,7 +208,7 @@ is_own_start(Name, Id) ->
 %% @doc Returns a local process and, if it is a supervisor, the processes below it.
 -spec tree(pid()) -> [pid(), ...].
 tree(Pid) ->
-    case node(Pid) =:= node() andalso proc_lib:initial_call(Pid) of
+    case node(Pid) =:= node() andalso proc_lib:translate_initial_call(Pid) of
         {supervisor, _, _} -> [Pid | lists:flatmap(fun tree/1, spawned(Pid))];
         _ -> [Pid]
     end.
@@ -282,14 +287,14 @@ unindex(Name, Keeper) ->
     ok.
 
 %% @doc Enters the new process of the calling keeper's child.  Returns the result of {@link has/2}.
--spec runs(config(), Id :: term(), pid()) -> boolean().
-runs(#{table := Table, pids := Pids}, Id, Pid) ->
+-spec runs(config(), Id :: term(), pid(), holt_readiness:function_name()) -> boolean().
+runs(#{table := Table, pids := Pids}, Id, Pid, Function) ->
     try
         [{_, Keeper, _, Latest}] = ets:lookup(Table, Id),
         Keeper =:= self() andalso
             (Latest =:= none orelse ets:delete(Pids, Latest)) andalso
             ets:update_element(Table, Id, [{3, Pid}, {4, Pid}]) andalso
-            ets:insert(Pids, {Pid, Id, Keeper})
+            ets:insert(Pids, {Pid, Id, Keeper, Function})
     catch
         error:_NoTableOrRow -> false
     end.

@@ -13,9 +13,9 @@
 %% Only {@link done/4} frees a slot.  None expires.
 -module(holt_lanes).
 
--export([new/0, add/4, admit/3, done/4, drop/2, drop_delayed/2, wake/1, hint/3, weigh/3]).
--export([set_aside/2, expedite/2]).
--export([wake/2, tick/3, due/1, overdue/2, suspects/2, find/2, is_busy/2, counts/1]).
+-export([new/0, add/4, admit/3, done/4, drop/2, left/2, wake/1, hint/3, weigh/3]).
+-export([set_aside/2, expedite/2, has_queue/3]).
+-export([tick/3, due/1, overdue/2, suspects/2, find/2, is_busy/2, counts/1, sizes/1]).
 
 -export_type([lanes/0, kind/0, key/0, lane/0, job/0, outcome/0, condition/0]).
 
@@ -124,11 +124,12 @@ wake(#lanes{active = Active, parked = Parked} = All) ->
     Marked = maps:map(fun(_Key, Running) -> mark_stale(Running) end, Active),
     maps:fold(fun enqueue/3, All#lanes{active = Marked, parked = #{}}, Parked).
 
-%% @doc Queues one job again, if it is parked.
--spec wake(key(), lanes()) -> lanes().
-wake(Key, #lanes{parked = Parked} = All) ->
+%% @doc Drops the delayed jobs of a keeper that has exited, and queues an offer of its child again.
+-spec left(Id :: term(), lanes()) -> lanes().
+left(Id, #lanes{parked = Parked} = Before) ->
+    All = drop_delayed({start, Id}, drop_delayed({move, Id}, drop_delayed({conflict, Id}, Before))),
     case Parked of
-        #{Key := Job} -> add(Key, Job, now, All);
+        #{{offer, Id} := Job} -> add({offer, Id}, Job, now, All);
         #{} -> All
     end.
 
@@ -293,8 +294,8 @@ weigh(Id, Bytes, #lanes{active = Active} = All) ->
 %% @doc To be called once a second.  Makes room beside starts that are slow or hang, and forgets
 %% idle lanes.  `IsInCall' returns whether the start of a child waits for a server.
 -spec tick(Now :: integer(), IsInCall :: fun((Id :: term()) -> boolean()), lanes()) -> lanes().
-tick(Now, IsInCall, #lanes{active = Active} = Before) ->
-    Starts = [Job || {{start, _}, _} = Job <- maps:to_list(Active)],
+tick(Now, IsInCall, Before) ->
+    Starts = starts(Before),
     All = lists:foldl(fun(Start, Acc) -> review_start(Start, Now, Acc) end, Before, Starts),
     Tick = fun
         (_Name, #lane{size = 0}) ->
@@ -339,6 +340,14 @@ expedite(Key, #lanes{queued = Queued} = All) ->
         #{} -> All
     end.
 
+%% A member that stops may have tens of thousands of active jobs, and no start among them.
+-spec starts(lanes()) -> [{key(), #active{}}].
+starts(#lanes{lanes = Lanes, active = Active}) ->
+    case [Kind || {Kind, _} <- maps:keys(Lanes), Kind =:= start orelse Kind =:= retry] of
+        [] -> [];
+        _ -> [Job || {{start, _}, _} = Job <- maps:to_list(Active)]
+    end.
+
 -spec is_urgent(#lane{}) -> boolean().
 is_urgent(#lane{queues = Queues}) ->
     is_map_key(start, Queues) orelse is_map_key(urgent, Queues).
@@ -348,17 +357,15 @@ is_urgent(#lane{queues = Queues}) ->
 
 %% @doc Returns the children whose starts are overdue.
 -spec overdue(Now :: integer(), lanes()) -> [Id :: term()].
-overdue(Now, #lanes{active = Active}) ->
-    Jobs = maps:to_list(Active),
-    [Id || {{start, Id}, #active{since = Since}} <- Jobs, Since + ?OVERDUE_MS < Now].
+overdue(Now, All) ->
+    [Id || {{start, Id}, #active{since = Since}} <- starts(All), Since + ?OVERDUE_MS < Now].
 
 %% @doc Returns the starts that seem to hang on a member that has yet to show that it can do them.
 -spec suspects(Now :: integer(), lanes()) -> [{Id :: term(), holt_readiness:function_name()}].
-suspects(Now, #lanes{active = Active} = All) ->
-    Jobs = maps:to_list(Active),
+suspects(Now, All) ->
     [
         {Id, Function}
-     || {{start, Id}, #active{job = {{_, Function} = Name, _, _}, since = Since}} <- Jobs,
+     || {{start, Id}, #active{job = {{_, Function} = Name, _, _}, since = Since}} <- starts(All),
         holt_pace:is_suspect(Now - Since, (lane(Name, All))#lane.pace)
     ].
 
@@ -367,6 +374,14 @@ suspects(Now, #lanes{active = Active} = All) ->
 due(#lanes{lanes = Lanes} = All) ->
     {Due, _Key} = first_delayed(All),
     lists:min([Due | [At || #lane{due = At} <- maps:values(Lanes)]]).
+
+%% @doc Returns whether jobs of a class have been left waiting in a lane, or added since.
+-spec has_queue(lane() | term(), holt_pace:class() | term(), lanes()) -> boolean().
+has_queue(Name, Class, #lanes{lanes = Lanes}) ->
+    case Lanes of
+        #{Name := #lane{queues = #{Class := _}}} -> true;
+        #{} -> false
+    end.
 
 -spec find(key(), lanes()) -> {active | queued, Data :: term()} | none.
 find(Key, #lanes{active = Active, queued = Queued, parked = Parked}) ->
@@ -396,6 +411,11 @@ counts(#lanes{} = All) ->
         parked => map_size(All#lanes.parked),
         delayed => map_size(All#lanes.delayed)
     }.
+
+%% @doc Returns how many jobs of each lane are queued or active.
+-spec sizes(lanes()) -> [{lane(), non_neg_integer()}].
+sizes(#lanes{lanes = Lanes}) ->
+    [{Name, Size} || {Name, #lane{size = Size}} <- maps:to_list(Lanes)].
 
 -spec lane(lane(), lanes()) -> #lane{}.
 lane({Kind, _} = Name, #lanes{lanes = Lanes}) ->

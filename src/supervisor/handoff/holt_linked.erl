@@ -13,18 +13,25 @@
 %% The most processes that one search finds.
 -define(FOUND_MAX, 1024).
 
-%% @doc Returns the processes, of any node, that are linked to the calling keeper's process or to
-%% those below it.
--spec find(pid()) -> [pid()].
+%% @doc Returns the calling keeper's process with those below it, and the other processes, of any
+%% node, that are linked to them.
+-spec find(pid()) -> {Tree :: [pid(), ...], Linked :: [pid()]}.
 find(Pid) ->
-    Tree = holt_keepers:tree(Pid),
-    Own = [self() | Tree],
-    follow(lists:usort(lists:flatmap(fun links/1, Tree)) -- Own, Own).
+    case node(Pid) =:= node() andalso process_info(Pid, links) of
+        {links, [Keeper]} when Keeper =:= self() ->
+            {[Pid], []};
+        _ ->
+            Tree = holt_keepers:tree(Pid),
+            Own = [self() | Tree],
+            {Tree, follow(lists:usort(lists:flatmap(fun links/1, Tree)) -- Own, Own)}
+    end.
 
 %% @doc Marks those of these processes that are local, and those that their exits would reach, as
 %% linked to a process that is about to move.  The list may come from a peer.  Returns the processes
 %% of other nodes that are reached too and are not in the list, unless that is full.
 -spec mark(Moving :: pid(), Linked :: [pid() | term()]) -> Further :: [pid()].
+mark(_Moving, []) ->
+    [];
 mark(Moving, Linked) ->
     IsLocal = fun(Pid) -> is_pid(Pid) andalso node(Pid) =:= node() end,
     Reached = follow(lists:filter(IsLocal, Linked), [Moving]),

@@ -8,7 +8,7 @@
 -export([note_loss/3, has_lost/2, has_lost_any/1, note_loser/2, is_loser/1]).
 -export([note_link/2, linked_to/1, note_registrations/2, registrations/1]).
 -export([note_abandoned/1, is_abandoned/1, note_hang/1, has_hung/1]).
--export([moving/2, note_move/2, above/1, moved_child/1, moved_holder/2]).
+-export([moving/3, note_move/2, above/1, moved_child/1, moved_holder/2]).
 
 -export_type([moving/0]).
 
@@ -131,35 +131,34 @@ note_link(Pid, Moving) ->
 linked_to(Pid) ->
     lists:append(find({linked, Pid})).
 
-%% @doc Describes a local child, and the named processes below it, for {@link note_move/2}.  Without
-%% an id, other nodes need not know the child's names.
--spec moving(pid(), [Id :: term()]) -> {moving(), Below :: [pid()]}.
-moving(Pid, []) ->
-    Below = [Of || Of <- tl(holt_keepers:tree(Pid)), holt_lineage:names(Of) =/= []],
-    case holt_lineage:child_of(Pid) of
-        #{id := Id} -> {{child, Id, supervisor_hashes(Pid)}, Below};
-        none -> {none, Below}
-    end;
-moving(Pid, [Id]) ->
-    Names = [{Of, Name} || Of <- holt_keepers:tree(Pid), Name <- holt_lineage:names(Of)],
-    Hashes = [name_hash(Registry, Key) || {_, {Registry, Key}} <- Names],
-    Below = lists:usort([Of || {Of, _} <- Names, Of =/= Pid]),
-    {{child, Id, supervisor_hashes(Pid) ++ Hashes}, Below}.
+%% @doc Describes a local child for {@link note_move/2}, and returns the named processes below it.
+%% In a names instance the record holds the name, so other nodes need not know the child's names.
+-spec moving(holt_children:config(), Id :: term(), Tree :: [pid(), ...]) ->
+    {moving(), Below :: [pid()]}.
+moving(Config, Id, [Pid | Descendants] = Tree) ->
+    Below = [Of || Of <- Descendants, holt_lineage:names(Of) =/= []],
+    Hashes =
+        case Config of
+            #{names := none} ->
+                [name_hash(Registry, Key) || Of <- Tree, {Registry, Key} <- holt_lineage:names(Of)];
+            #{} ->
+                []
+        end,
+    {{child, Id, supervisor_hashes(Config, Id, Pid) ++ Hashes}, Below}.
 
 %% A child's pid and origin count as its name in its supervisor, so that moved_holder/2 can confirm
-%% whose process it was.
--spec supervisor_hashes(pid()) -> [non_neg_integer()].
-supervisor_hashes(Pid) ->
-    case holt_lineage:child_of(Pid) of
-        #{supervisor := Sup, id := Id} -> [name_hash(Sup, {Pid, holt_nif:child_origin(Sup, Id)})];
-        none -> []
-    end.
+%% whose process it was.  A generated id is never reused, and needs no confirmation.
+-spec supervisor_hashes(holt_children:config(), Id :: term(), pid()) -> [non_neg_integer()].
+supervisor_hashes(#{ids := generated}, _Id, _Pid) ->
+    [];
+supervisor_hashes(#{name := Sup}, Id, Pid) ->
+    [name_hash(Sup, {Pid, holt_nif:child_origin(Sup, Id)})].
 
 %% @doc Notes that a process of any node is about to move.  The description may come from a peer.
 -spec note_move(pid(), moving() | term()) -> ok.
 note_move(Pid, {child, Id, Hashes}) when length(Hashes) >= 0 ->
-    _ = [mark({holder, Hash}, Pid) || Hash <- Hashes],
-    mark({child, Pid}, Id);
+    Deadline = holt_deadline:new(?LIFETIME_MS),
+    insert([{{child, Pid}, Deadline, Id} | [{{holder, Hash}, Deadline, Pid} || Hash <- Hashes]]);
 note_move(Pid, {below, Child}) when is_pid(Child) ->
     %% The description of a named process lists no names.  The local replicas still show them.
     _ = [mark({holder, name_hash(Of, Key)}, Child) || {Of, Key} <- holt_lineage:names(Pid)],
@@ -186,10 +185,14 @@ moved_holder(Registry, Key) ->
 name_hash(Registry, Key) ->
     erlang:phash2({Registry, Key}, 1 bsl 32).
 
-%% The table ends with the application.
 -spec mark(Key :: tuple(), Value :: term()) -> ok.
 mark(Key, Value) ->
-    try ets:insert(?MODULE, {Key, holt_deadline:new(?LIFETIME_MS), Value}) of
+    insert({Key, holt_deadline:new(?LIFETIME_MS), Value}).
+
+%% The table ends with the application.
+-spec insert(Rows :: tuple() | [tuple()]) -> ok.
+insert(Rows) ->
+    try ets:insert(?MODULE, Rows) of
         true -> ok
     catch
         error:badarg -> ok

@@ -230,6 +230,8 @@ apply_change({unregistered, _Reason, Id, _Pid, Value, _Before}, Index) ->
     update(Index, Id, hashes(Value), []);
 apply_change({_Type, _Reason, Id, _Pid, Value, none}, Index) ->
     update(Index, Id, [], hashes(Value));
+apply_change({_Type, _Reason, _Id, _Pid, Same, {_, Same}}, _Index) ->
+    ok;
 apply_change({_Type, _Reason, Id, _Pid, Value, {_, Before}}, Index) ->
     case holt_child:has_same_names(Before, Value) of
         true -> ok;

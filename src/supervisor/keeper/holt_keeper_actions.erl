@@ -20,8 +20,11 @@
 -spec step(holt_lifecycle:event(), #data{}) -> #data{}.
 step(Event, #data{name = Name, life = Life} = Data) ->
     {Next, Actions} = holt_lifecycle:step(Event, Life, holt_children:config(Name)),
-    Pid = holt_lifecycle:pid(Next),
-    lists:foldl(fun(Action, Acc) -> perform(Action, Pid, Acc) end, Data#data{life = Next}, Actions).
+    perform_all(Actions, holt_lifecycle:pid(Next), Data#data{life = Next}).
+
+-spec perform_all([holt_lifecycle:action()], pid() | none, #data{}) -> #data{}.
+perform_all([Action | Rest], Pid, Data) -> perform_all(Rest, Pid, perform(Action, Pid, Data));
+perform_all([], _Pid, Data) -> Data.
 
 %% @doc Applies the event that a task has returned.
 -spec task_done(holt_lifecycle:event(), #data{}) -> #data{}.
@@ -76,12 +79,12 @@ perform({offer, To, {Need, Verdicts}, Urgency}, _Pid, #data{name = Name, id = Id
     Terms = {Need, [Urgency | start_time(Need, Data) ++ Verdicts]},
     ok = holt_children:offer(Name, To, Id, Terms, Ref),
     note(offer, {To, Ref}, Data);
-perform({close, To}, Pid, Data) ->
+perform({close, To}, Pid, #data{name = Name, id = Id, notes = Notes} = Data) ->
     ok = holt_keeper_record:report({moves, To}, Pid, Data),
-    {Moving, Below} = describe_move(Pid, Data),
-    Linked = holt_linked:find(Pid),
+    {Tree, Linked} = holt_linked:find(Pid),
+    {Moving, Below} = holt_marks:moving(holt_children:config(Name), Id, Tree),
     Ref = holt_gate:close(Pid, #{moving => Moving, below => Below, linked => Linked}),
-    note(began, erlang:monotonic_time(), note(gate, {Pid, Ref}, note(below, Below, Data)));
+    Data#data{notes = Notes#{began => erlang:monotonic_time(), gate => {Pid, Ref}, below => Below}};
 perform({claim, #{probe := Kind} = Profile, IsForced}, _Pid, #data{name = Name} = Data) ->
     case holt_probe:claim(Name, Profile, IsForced) of
         {first, Claimed} -> step({claimed, Claimed}, note(probe, Kind, Data));
@@ -125,9 +128,10 @@ perform({cancel, Reason}, Pid, #data{notes = Notes} = Data) ->
     end,
     Data#data{notes = maps:without(?TRANSIENT, Notes)};
 perform({depart, To, State, Waiters}, _Pid, Data) ->
-    leave(Waiters, holt_keeper_record:depart(To, State, Data), Data);
+    {Answer, Owner} = holt_keeper_record:depart(To, State, Data),
+    leave(Waiters, Answer, Owner, Data);
 perform({finish, Waiters}, _Pid, Data) ->
-    leave(Waiters, holt_keeper_record:finish(Data), Data);
+    leave(Waiters, holt_keeper_record:finish(Data), here, Data);
 perform({record, Status}, _Pid, Data) ->
     holt_keeper_record:pause(Status, Data);
 perform(pin, _Pid, Data) ->
@@ -172,7 +176,8 @@ effect({enqueue, Kind, Why, Ms}, _Pid, #data{name = Name, id = Id}) ->
 %% The child may have got more links since its gate closed, which can be seconds ago.
 -spec mark_new_links(#data{}) -> ok.
 mark_new_links(#data{notes = #{gate := {Pid, _}}}) ->
-    _OfOtherNodes = holt_linked:mark(Pid, holt_linked:find(Pid)),
+    {_Tree, Linked} = holt_linked:find(Pid),
+    _OfOtherNodes = holt_linked:mark(Pid, Linked),
     ok;
 mark_new_links(_NotMoving) ->
     ok.
@@ -185,17 +190,10 @@ start_time({Function, _}, #data{name = Name, start_ms = Ms}) ->
         Style -> [{started, {Style, Ms}}]
     end.
 
-%% In a names instance the record itself holds the name.
--spec describe_move(pid(), #data{}) -> {holt_marks:moving(), Below :: [pid()]}.
-describe_move(Pid, #data{name = Name, id = Id}) ->
-    case holt_children:config(Name) of
-        #{names := none} -> holt_marks:moving(Pid, [Id]);
-        #{} -> holt_marks:moving(Pid, [])
-    end.
-
 -spec undo_all(Keys :: [atom()], #data{}) -> ok.
 undo_all(Keys, #data{notes = Notes} = Data) ->
-    maps:foreach(fun(Key, Value) -> undo(Key, Value, Data) end, maps:with(Keys, Notes)).
+    _ = [undo(Key, map_get(Key, Notes), Data) || Key <- Keys, is_map_key(Key, Notes)],
+    ok.
 
 %% Ends what a note stands for.
 -spec undo(atom(), term(), #data{}) -> term().
@@ -236,17 +234,12 @@ task(Task) ->
 
 %% The target keeps the slot of a child that it now owns until the record arrives.  If the child is
 %% to run here by now, the scheduler starts another keeper.
--spec leave([gen_server:from()], Answer :: term(), #data{}) -> no_return().
-leave(Waiters, Answer, #data{name = Name, id = Id, notes = Notes} = Data) ->
+-spec leave([gen_server:from()], term(), holt_nif:member() | line | here, #data{}) -> no_return().
+leave(Waiters, Answer, Owner, #data{name = Name, id = Id, notes = Notes} = Data) ->
     Undone =
         case Notes of
-            #{offer := {To, _}} ->
-                case holt_child:is_owner(Name, Id, To) of
-                    true -> [task, probe];
-                    false -> [task, probe, offer]
-                end;
-            #{} ->
-                [task, probe]
+            #{offer := {Owner, _}} -> [task, probe];
+            #{} -> [task, probe, offer]
         end,
     ok = undo_all(Undone, Data),
     ok = holt_keepers:leave(Name, Id),

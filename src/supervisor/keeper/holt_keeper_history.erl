@@ -42,8 +42,10 @@ resolve(State, History, #data{name = Name, id = Id, life = Life, notes = Notes} 
 
 %% @doc Returns the move for the child's next process, given what this one has handed over.
 -spec next_move(State :: binary() | none, #data{}) -> holt_child:move().
-next_move(none, #data{move = Move, notes = Notes}) ->
-    maps:merge(Move, maps:with([history], Notes));
+next_move(none, #data{move = Move, notes = #{history := History}}) ->
+    Move#{history => History};
+next_move(none, #data{move = Move}) ->
+    Move;
 next_move(State, Data) ->
     Move = maps:without([held, token], next_move(none, Data)),
     Move#{state => State}.

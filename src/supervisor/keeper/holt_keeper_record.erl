@@ -13,6 +13,7 @@
 -define(INHERIT_MS, 5000).
 
 -type target() :: holt_nif:member() | line | here.
+-type token() :: holt_twins:token() | none.
 -type changed() :: {ok, holt_nif:seq() | 0} | {error, not_found}.
 
 %% @doc Returns the state of a keeper for a child that has run before, or exits.
@@ -283,35 +284,30 @@ change_groups(Change, Pid, #data{name = Name, id = Id} = Data) ->
     end.
 
 %% @doc Passes on a child whose process has exited.  If the target has gone, the child stays for
-%% another keeper to place.  If another copy has won, that copy gets the state.
--spec depart(target(), State :: binary() | none, #data{}) -> changed().
-depart(To, State, #data{name = Name, id = Id, notes = Notes} = Data) ->
+%% another keeper to place.  If another copy has won, that copy gets the state.  Also returns where
+%% the child has gone, which is `here' unless this call has given it away.
+-spec depart(target(), State :: binary() | none, #data{}) -> {changed(), target()}.
+depart(Chosen, State, #data{name = Name, id = Id, notes = Notes} = Data) ->
     Move = holt_keeper_history:next_move(State, Data),
-    Target =
-        case To =:= line orelse lists:member(To, holt_placement:takers(Name)) of
-            true -> To;
+    To =
+        case Chosen =:= line orelse lists:member(Chosen, holt_placement:takers(Name)) of
+            true -> Chosen;
             false -> here
         end,
     case Notes of
-        #{began := _} -> ok = report({moved, Target, Move}, none, Data);
+        #{began := _} -> ok = report({moved, To, Move}, none, Data);
         #{} -> ok
     end,
-    case holt_keepers:has(Name, Id) andalso holt_child:read(Name, Id) of
-        {here, Said, Child} ->
-            case is_rival(Said, Data) of
-                true -> merge(Move, Data);
-                false -> give(Target, Said, next_spec(Child, Notes), Move, Data)
-            end;
-        {_Elsewhere, _, _} ->
-            merge(Move, Data);
-        _Ended ->
-            {ok, 0}
+    case holt_keepers:has(Name, Id) andalso holt_nif:child_get(Name, Id) of
+        {here, Value, _, _, _, _, _} -> give(To, Value, Move, Data);
+        {_Elsewhere, _, _, _, _, _, _} -> merge(Move, Data);
+        _Ended -> {{ok, 0}, here}
     end.
 
--spec merge(holt_child:move(), #data{}) -> changed().
+-spec merge(holt_child:move(), #data{}) -> {changed(), here}.
 merge(Move, #data{name = Name, id = Id}) ->
     ok = holt_transfer:send_to_winner(Name, Id, Move),
-    {ok, 0}.
+    {{ok, 0}, here}.
 
 -spec next_spec(holt_child:child(), holt_keeper:notes()) -> holt_child:child().
 next_spec(Child, #{replacement := New}) ->
@@ -320,31 +316,55 @@ next_spec(Child, _Notes) ->
     Child.
 
 %% A quarantine without an end goes along with the child, unless that has a new specification.
--spec give(target(), holt_child:state(), holt_child:child(), holt_child:move(), #data{}) ->
-    changed().
-give(To, Said, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) ->
+-spec give(target(), Value :: binary(), holt_child:move(), #data{}) -> {changed(), target()}.
+give(To, Value, Move, #data{name = Name, notes = Notes} = Data) ->
+    {Said, Child} = holt_child:decode(Value),
     IsReplaced = is_map_key(replacement, Notes) orelse is_map_key(makes_way, Move),
-    case {Said, holt_children:config(Name)} of
-        {quarantined, #{quarantine_ms := infinity}} when not IsReplaced -> ok;
-        _ -> ok = write_move(To, Child, Move, Data)
-    end,
-    case To of
-        here -> {ok, 0};
-        _ -> changed(holt_placement:give(Name, Id, To))
+    case {is_rival(Said, Data), Said, holt_children:config(Name)} of
+        {true, _, _} ->
+            merge(Move, Data);
+        {false, quarantined, #{quarantine_ms := infinity}} when not IsReplaced ->
+            give_unchanged(To, Data);
+        _ ->
+            case write_move(To, next_spec(Child, Notes), holt_child:token(Value), Move, Data) of
+                {ok, _Seq} = Given when To =/= here -> {Given, To};
+                _ -> give_unchanged(To, Data)
+            end
     end.
 
--spec write_move(target(), holt_child:child(), holt_child:move(), #data{}) -> ok.
-write_move(To, Child, Move, #data{name = Name, id = Id, notes = Notes} = Data) ->
+-spec give_unchanged(target(), #data{}) -> {changed(), target()}.
+give_unchanged(here, _Data) ->
+    {{ok, 0}, here};
+give_unchanged(To, #data{name = Name, id = Id}) ->
+    case holt_placement:give(Name, Id, To) of
+        {ok, _Seq} = Given -> {Given, To};
+        _ -> {{error, not_found}, here}
+    end.
+
+-spec write_move(target(), holt_child:child(), token(), holt_child:move(), #data{}) ->
+    holt_child:written().
+write_move(To, Child, Token, Move, #data{name = Name, id = Id, notes = Notes} = Data) ->
     Versions = maps:merge(inherited(Move, Notes), holt_causal:versions(Name)),
     Sent = holt_transfer:send(Name, Id, To, Child, maps:remove(failed, Move)),
-    case say(moving(To, Sent#{versions => Versions}), Child, false, Data) of
+    case pass(To, Child, Token, Sent#{versions => Versions}, Data) of
         {error, {too_large, _, _}} ->
             %% The record has no room for the versions, so the sender waits for them.
             _ = [holt_replica:barrier(Of, ?INHERIT_MS) || {Of, _, _} <- maps:values(Versions)],
-            _ = say(moving(To, maps:without([versions, history], Sent)), Child, false, Data),
-            ok;
-        _ ->
-            ok
+            pass(To, Child, Token, maps:without([versions, history], Sent), Data);
+        Written ->
+            Written
+    end.
+
+%% Sending a state takes time, in which the target may have gone, or this instance.
+-spec pass(target(), holt_child:child(), token(), holt_child:move(), #data{}) ->
+    holt_child:written().
+pass(here, Child, _Token, Move, Data) ->
+    say(moving(here, Move), Child, false, Data);
+pass(To, Child, Token, Move, #data{name = Name, id = Id}) ->
+    Actor = holt_placement:actor(Name, To),
+    case holt_keepers:has(Name, Id) of
+        true -> holt_child:pass(Name, Id, moving(To, Move), Child, Token, Actor);
+        false -> exists
     end.
 
 -spec moving(target(), holt_child:move()) -> holt_child:state().

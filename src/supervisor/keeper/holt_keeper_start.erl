@@ -406,7 +406,7 @@ when
     Start :: {IsNew :: boolean(), LastCheck :: term()}.
 install(Id, Started, #{shutdown := Shutdown} = Child, {IsNew, LastCheck}, Config) ->
     Pid = element(2, Started),
-    IsKeeper = holt_keepers:runs(Config, Id, Pid),
+    IsKeeper = holt_keepers:runs(Config, Id, Pid, holt_readiness:function_name(Child, Config)),
     IsChecked = IsKeeper andalso holt_settling:last_check(Config) =/= LastCheck,
     case IsChecked andalso holt_settling:is_stale(Config, self(), [Pid]) of
         true ->

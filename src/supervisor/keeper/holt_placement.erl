@@ -7,7 +7,8 @@
 %% was chosen does not ask the strategy again, so a child does not go round in circles.
 -module(holt_placement).
 
--export([starts_here/3, may_wait/3, place/6, has_untried/4, give/3, takers/1, can_decode/2]).
+-export([starts_here/3, may_wait/3, place/6, has_untried/4, can_decode/2]).
+-export([takers/1, actor/2, give/3]).
 %% For other nodes
 -export([can_decode/1]).
 
@@ -55,7 +56,8 @@ may_wait(Name, Why, [Child]) when is_atom(Why), Why =/= rescue ->
 may_wait(_Name, _Why, _Specs) ->
     true.
 
-%% @doc Returns the place, and the profile of the process with the state size that it allows.
+%% @doc Returns the place, and the profile of the process with the state size that it allows.  A
+%% target that gets an offer is connected, and allows the full size.
 -spec place(atom(), term(), holt_lifecycle:why(), Record :: tuple() | none, Move, Profile) ->
     {place(), Profile}
 when
@@ -68,7 +70,7 @@ place(_Name, _Id, Why, _Record, _Move, #{awaited := true} = Profile) when Why =/
 place(Name, Id, Why, {here, _, Child}, Move, Profile) when Why =/= conflict, Why =/= replace ->
     Job = job(Name, Id, Child, Move, Why),
     case choose(Why, Job) of
-        {to, To, _} = Place -> {Place, fit(Profile, To, Job)};
+        {to, To, none} = Place -> {Place, fit(Profile, To, Job)};
         Other -> {Other, Profile}
     end;
 place(_Name, _Id, Why, _Record, _Move, Profile) ->
@@ -238,13 +240,13 @@ best(Accepted, Unable, #{name := Name, child := Child, need := Need} = Job) ->
     case next(Unable, Job) of
         {ok, {_, Node} = Member} ->
             %% A member that cannot be asked gets a child only if that has to go somewhere.
-            Verdict =
+            {Verdict, Terms} =
                 case holt_readiness:verdict(Name, Member, Need) of
-                    unlinked when map_get(why, Job) =/= balance -> ready;
-                    Known -> Known
+                    unlinked when map_get(why, Job) =/= balance -> {ready, none};
+                    Known -> {Known, {Need, Accepted}}
                 end,
             case lists:member(Verdict, Accepted) andalso can_decode(Node, holt_child:pack(Child)) of
-                true when Member =/= {Name, node()} -> to(Member, Accepted, Job);
+                true when Member =/= {Name, node()} -> {to, Member, Terms};
                 true when Unable =:= [] -> here;
                 true -> {wait, passed_over};
                 false when Verdict =:= unknown -> {checking, Member};
@@ -330,9 +332,14 @@ members(Name) ->
 -spec give(Name :: atom(), Id :: term(), holt_nif:member() | line) ->
     {ok, holt_nif:seq()} | {error, not_found | exists} | holt_nif:invalid().
 give(Name, Id, To) ->
+    holt_nif:child_give(Name, Id, actor(Name, To)).
+
+%% @doc Returns the actor of a present member, or else 0, which stands for the next one in line.
+-spec actor(Name :: atom(), holt_nif:member() | line) -> holt_nif:actor() | 0.
+actor(Name, To) ->
     case lists:keyfind(To, 1, members(Name)) of
-        {_, Actor, _, _} -> holt_nif:child_give(Name, Id, Actor);
-        false -> holt_nif:child_give(Name, Id, 0)
+        {_, Actor, _, _} -> Actor;
+        false -> 0
     end.
 
 %% @doc Return whether this VM can decode the arguments of the child.

@@ -34,14 +34,15 @@ for_start(Name, Choose, Skipped, Relay) ->
 %% Returns all members behind such a relay, if the first choice is one of them.
 -spec avoided(Name :: atom(), First :: choice(), any | daemon) -> [holt_view:actor()].
 avoided(Name, {ok, {_, Node} = First}, Relay) ->
-    Relayed =
-        case holt_remote:is_linked(Node) of
-            true -> [];
-            false -> relayed(holt_view:present(Name), Relay)
-        end,
-    case lists:member(First, holt_view:members(Relayed)) of
-        true -> Relayed;
-        false -> []
+    case holt_remote:is_linked(Node) of
+        true ->
+            [];
+        false ->
+            Relayed = relayed(holt_view:present(Name), Relay),
+            case lists:member(First, holt_view:members(Relayed)) of
+                true -> Relayed;
+                false -> []
+            end
     end;
 avoided(_Name, {error, _}, _Relay) ->
     [].

@@ -3,10 +3,11 @@
 %% @doc Which members can run a start function.  Each fact is learned once per node, not per child.
 %%
 %% A keeper that lacks a fact parks its job.  The scheduler then has the member asked, and again
-%% each second while jobs are parked or queued.
+%% each second while jobs are parked or queued, or many are active.
 -module(holt_readiness).
 
--export([function_name/2, need/2, own/2, verdict/3, ask_member/2, refused/4, silent/2, topic/1]).
+-export([function_name/2, need/2, function_need/2]).
+-export([own/2, verdict/3, ask_member/2, refused/4, silent/2, topic/1]).
 %% For the scheduler, and for other nodes
 -export([check/1, has_questions/1, reset/2, ask/2]).
 
@@ -34,11 +35,14 @@ function_name(#{start := {Module, Function, _Encoded}}, _Config) ->
     {Module, Function, none}.
 
 -spec need(holt_children:config(), holt_child:child()) -> need().
-need(#{names := none} = Config, Child) ->
-    {function_name(Child, Config), []};
-need(Config, #{start := {Module, _, _}} = Child) ->
-    Applications = cached(Config, {application, Module}, fun() -> applications(Module) end),
-    {function_name(Child, Config), Applications}.
+need(Config, Child) ->
+    function_need(Config, function_name(Child, Config)).
+
+-spec function_need(holt_children:config(), function_name()) -> need().
+function_need(#{names := none}, Function) ->
+    {Function, []};
+function_need(Config, {Module, _, _} = Function) ->
+    {Function, cached(Config, {application, Module}, fun() -> applications(Module) end)}.
 
 -spec applications(module()) -> [atom()].
 applications(Module) ->

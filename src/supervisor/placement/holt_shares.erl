@@ -38,17 +38,12 @@ shares(Name, Members) ->
     divide(Leaving, [Load || {_, Weight, _} = Load <- Loads, Weight > 0]).
 
 -spec sample(atom(), Cursor :: non_neg_integer() | done, Left :: integer(), Counts) -> Counts when
-    Counts :: #{holt_nif:member() => pos_integer()}.
+    Counts :: #{holt_nif:member() | undefined => pos_integer()}.
 sample(_Name, Cursor, Left, Counts) when Cursor =:= done; Left =< 0 ->
     Counts;
 sample(Name, Cursor, Left, Counts) ->
-    Count = fun({Id, _, _}, Acc) ->
-        case holt_nif:child_get(Name, Id) of
-            {_, _, Owner, _, _, _, _} -> Acc#{Owner => maps:get(Owner, Acc, 0) + 1};
-            _ -> Acc
-        end
-    end,
-    case holt_nif:children(Name, Cursor) of
+    Count = fun(Owner, Acc) -> Acc#{Owner => maps:get(Owner, Acc, 0) + 1} end,
+    case holt_nif:children_owners(Name, Cursor) of
         {invalid, _} -> Counts;
         {Slice, Next} -> sample(Name, Next, Left - length(Slice), lists:foldl(Count, Counts, Slice))
     end.

@@ -8,7 +8,7 @@
 -module(holt_jobs).
 
 -export([new/1, add/4, look/2, left/2, handle/2, admit/3, tick/1, notify_movers/2]).
--export([is_waiting/2, is_busy/2, counts/1, due/1]).
+-export([may_admit/2, has/2, is_busy/2, counts/1, sizes/1, due/1]).
 
 -export_type([jobs/0, mode/0]).
 
@@ -33,7 +33,9 @@
     %% The accepted offers whose keepers have left, and until when their children are expected.
     arriving = #{} :: #{Id :: term() => holt_deadline:deadline()},
     %% The children whose starts are being interrupted.
-    hung = #{} :: #{Id :: term() => []}
+    hung = #{} :: #{Id :: term() => []},
+    %% This member's last verdict on itself.  It serves the offers of the same millisecond.
+    verdict = none :: {holt_readiness:need(), Ms :: integer(), holt_readiness:verdict()} | none
 }).
 
 -opaque jobs() :: #jobs{}.
@@ -61,15 +63,24 @@ add({start, Id} = Key, Why, Due, #jobs{name = Name} = Jobs) ->
             Jobs
     end;
 add({Kind, Id} = Key, Why, Due, #jobs{name = Name} = Jobs) ->
-    ok = interrupt_relaxed_move(Key, Jobs),
     Class =
-        case Why =:= balance andalso not holt_keepers:is_drained(Name) of
-            true -> relaxed;
-            false -> urgent
+        case holt_keepers:is_drained(Name) of
+            true ->
+                ok = interrupt_relaxed_move(Key, Jobs),
+                urgent;
+            false when Why =:= balance ->
+                relaxed;
+            false ->
+                urgent
         end,
-    case holt_child:read(Name, Id) of
-        {_, _, Child} -> queue(Key, {{Kind, function_name(Name, Child)}, Class, Why}, Due, Jobs);
-        none -> queue(Key, {{Kind, none}, Class, Why}, Due, Jobs)
+    queue(Key, {{Kind, function_of(Name, Id)}, Class, Why}, Due, Jobs).
+
+-spec function_of(Name :: atom(), Id :: term()) -> holt_readiness:function_name() | none.
+function_of(Name, Id) ->
+    Running = holt_keepers:function(holt_children:config(Name), Id),
+    case Running =:= none andalso holt_child:read(Name, Id) of
+        {_, _, Child} -> function_name(Name, Child);
+        _ -> Running
     end.
 
 -spec start_lane(start | retry, holt_child:state()) -> start | retry.
@@ -84,11 +95,9 @@ function_name(Name, Child) ->
 
 %% A move that began before this member was drained may be waiting for a quiet moment.
 -spec interrupt_relaxed_move(holt_lanes:key(), jobs()) -> ok.
-interrupt_relaxed_move({move, _} = Key, #jobs{name = Name, owners = Owners}) ->
-    case {Owners, holt_keepers:is_drained(Name)} of
-        {#{Key := {Keeper, _}}, true} -> holt_keeper:notify(Keeper, drained);
-        _ -> ok
-    end;
+interrupt_relaxed_move({move, _} = Key, #jobs{owners = Owners}) when is_map_key(Key, Owners) ->
+    {Keeper, _Monitor} = map_get(Key, Owners),
+    holt_keeper:notify(Keeper, drained);
 interrupt_relaxed_move(_Key, _Jobs) ->
     ok.
 
@@ -100,6 +109,18 @@ look(Id, #jobs{name = Name} = Jobs) ->
             ok = holt_keeper:notify(Keeper, {review, run}),
             release(Id, Jobs);
         error ->
+            arrive(Id, Jobs)
+    end.
+
+%% A child that was offered has been running, so it starts in the lane of its offer.
+-spec arrive(Id :: term(), jobs()) -> jobs().
+arrive(Id, #jobs{lanes = Lanes, hung = Hung} = Jobs) ->
+    case holt_lanes:find({offer, Id}, Lanes) of
+        none ->
+            add({start, Id}, start, now, Jobs);
+        {active, {{Function, _}, _, _}} when not is_map_key(Id, Hung) ->
+            queue({start, Id}, {{start, Function}, start, start}, now, release(Id, Jobs));
+        _ ->
             add({start, Id}, start, now, release(Id, Jobs))
     end.
 
@@ -111,9 +132,7 @@ left(Id, #jobs{name = Name, lanes = Lanes} = Jobs) ->
             ok = holt_keeper:notify(Keeper, {review, run}),
             Jobs;
         error ->
-            Keys = [{start, Id}, {move, Id}, {conflict, Id}],
-            Dropped = lists:foldl(fun holt_lanes:drop_delayed/2, Lanes, Keys),
-            add({start, Id}, start, now, Jobs#jobs{lanes = holt_lanes:wake({offer, Id}, Dropped)})
+            add({start, Id}, start, now, Jobs#jobs{lanes = holt_lanes:left(Id, Lanes)})
     end.
 
 %% @doc Handles a message about a job, and ignores any other.
@@ -142,7 +161,7 @@ handle({{slot, Key}, Monitor, process, _, Reason}, #jobs{owners = Owners} = Jobs
 handle({merge, {_Id, _Token} = Held}, Jobs) ->
     queue({merge, Held}, {{merge, none}, urgent, 0}, now, Jobs);
 handle(wake, #jobs{lanes = Lanes} = Jobs) ->
-    Jobs#jobs{lanes = holt_lanes:wake(Lanes)};
+    Jobs#jobs{lanes = holt_lanes:wake(Lanes), verdict = none};
 handle({offer, Id, {{{_, _, _}, Apps}, Terms}, {{_, _}, Keeper, _}} = Offer, Jobs) when
     length(Apps) >= 0, length(Terms) >= 0, is_pid(Keeper)
 ->
@@ -189,6 +208,17 @@ done(Key, Outcome, #jobs{lanes = Lanes, owners = Owners} = Jobs) ->
 %%--------------------------------------------------------------------
 %% Admission
 
+%% @doc Returns false if {@link admit/3} need not follow this message.  A member that stops sends
+%% these for each child: an offer that joins a queue, and the exit of a keeper whose slot is kept.
+-spec may_admit(Message :: term(), jobs()) -> boolean().
+may_admit({offer, Id, {{Function, _}, [Class | _]}, _}, #jobs{lanes = Lanes, owners = Owners}) ->
+    ReplacesAccepted = is_map_key({offer, Id}, Owners),
+    ReplacesAccepted orelse not holt_lanes:has_queue({start, Function}, Class, Lanes);
+may_admit({{slot, {offer, Id}}, _, process, _, {shutdown, {left, Id}}}, _Jobs) ->
+    false;
+may_admit(_Message, _Jobs) ->
+    true.
+
 %% @doc Admits all jobs that have room, unless their kind of lane is paused.
 -spec admit(mode(), IsPaused :: fun((Lane :: atom()) -> boolean()), jobs()) -> jobs().
 admit(Mode, IsPaused, #jobs{name = Name, lanes = Lanes} = Jobs) ->
@@ -208,10 +238,10 @@ admit(Mode, IsPaused, #jobs{name = Name, lanes = Lanes} = Jobs) ->
     end.
 
 -spec begin_job(holt_lanes:key(), Data :: term(), mode(), jobs()) -> jobs().
-begin_job({offer, Id} = Key, {_, Terms, {_, Keeper, Ref}} = Offer, _Mode, Jobs) ->
-    #jobs{name = Name} = Jobs,
+begin_job({offer, Id} = Key, {_, Terms, {_, Keeper, Ref}} = Offer, _Mode, Before) ->
+    {Judgement, #jobs{name = Name} = Jobs} = judge(Offer, Before),
     HasCopy = lists:member(relaxed, Terms) andalso holt_keepers:process(Name, Id) =/= [],
-    case judge(Name, Offer) of
+    case Judgement of
         able when HasCopy ->
             %% If the winner of a netsplit stopped first, the loser would get its requests.
             done(Key, park, Jobs);
@@ -262,7 +292,7 @@ why(move, Asked, Mode, Name) ->
 
 %% A source repeats its offer to learn whether this member still responds.
 -spec offered(Id :: term(), offer(), jobs()) -> jobs().
-offered(Id, {_, _, {_, Keeper, Ref}} = Offer, #jobs{name = Name, lanes = Lanes} = Jobs) ->
+offered(Id, {_, _, {_, Keeper, Ref}} = Offer, #jobs{lanes = Lanes} = Jobs) ->
     Known = holt_lanes:find({offer, Id}, Lanes),
     case Known of
         {_, {_, _, {_, Keeper, Ref}}} -> ok = post(Keeper, {Ref, queued});
@@ -273,11 +303,17 @@ offered(Id, {_, _, {_, Keeper, Ref}} = Offer, #jobs{name = Name, lanes = Lanes} 
             Jobs;
         {active, {_, _, {_, Keeper, Ref}}} ->
             Jobs;
-        _ ->
-            case judge(Name, Offer) of
-                able -> queue_offer(Id, Offer, release(Id, Jobs));
-                refused -> release(Id, Jobs)
-            end
+        none ->
+            consider(Id, Offer, Jobs);
+        _Replaced ->
+            consider(Id, Offer, release(Id, Jobs))
+    end.
+
+-spec consider(Id :: term(), offer(), jobs()) -> jobs().
+consider(Id, Offer, Before) ->
+    case judge(Offer, Before) of
+        {able, Jobs} -> queue_offer(Id, Offer, Jobs);
+        {refused, Jobs} -> Jobs
     end.
 
 -spec queue_offer(Id :: term(), offer(), jobs()) -> jobs().
@@ -299,19 +335,28 @@ queue_offer(Id, {{Function, _}, Terms, _} = Offer, #jobs{name = Name, lanes = La
     end.
 
 %% Sends the source a refusal if this member cannot start the child.
--spec judge(Name :: atom(), offer()) -> able | refused.
-judge(Name, {Need, Terms, {Source, _, _} = From}) ->
+-spec judge(offer(), jobs()) -> {able | refused, jobs()}.
+judge({Need, Terms, {Source, _, _} = From}, #jobs{name = Name} = Before) ->
+    Now = holt_deadline:now_ms(),
     Verdict =
-        case holt_keepers:is_drained(Name) of
-            true -> draining;
-            false -> holt_readiness:own(holt_children:config(Name), Need)
+        case Before of
+            #jobs{verdict = {Need, Now, Known}} -> Known;
+            #jobs{} -> verdict(Name, Need)
         end,
+    Jobs = Before#jobs{verdict = {Need, Now, Verdict}},
     case lists:member(Verdict, Terms) of
         true ->
-            able;
+            {able, Jobs};
         false ->
             ok = post(holt_children:at(Source), {refused, {Name, node()}, Need, Verdict, From}),
-            refused
+            {refused, Jobs}
+    end.
+
+-spec verdict(Name :: atom(), holt_readiness:need()) -> holt_readiness:verdict().
+verdict(Name, Need) ->
+    case holt_keepers:is_drained(Name) of
+        true -> draining;
+        false -> holt_readiness:own(holt_children:config(Name), Need)
     end.
 
 %% Forgets the offer of a child, if there is one.
@@ -361,10 +406,10 @@ notify_movers(Message, #jobs{owners = Owners}) ->
     end,
     maps:foreach(Notify, Owners).
 
-%% @doc Returns whether the start of a child is queued or active.
--spec is_waiting(Id :: term(), jobs()) -> boolean().
-is_waiting(Id, #jobs{lanes = Lanes}) ->
-    holt_lanes:find({start, Id}, Lanes) =/= none.
+%% @doc Returns whether a job is queued or active.
+-spec has(holt_lanes:key(), jobs()) -> boolean().
+has(Key, #jobs{lanes = Lanes}) ->
+    holt_lanes:find(Key, Lanes) =/= none.
 
 %% @doc Returns whether a child is on its way or may yet leave, or with `all', a state is too.
 -spec is_busy(children | all, jobs()) -> boolean().
@@ -376,6 +421,10 @@ is_busy(all, #jobs{lanes = Lanes}) ->
 -spec counts(jobs()) -> #{lanes | queued | active | parked | delayed => non_neg_integer()}.
 counts(#jobs{lanes = Lanes}) ->
     holt_lanes:counts(Lanes).
+
+-spec sizes(jobs()) -> [{holt_lanes:lane(), non_neg_integer()}].
+sizes(#jobs{lanes = Lanes}) ->
+    holt_lanes:sizes(Lanes).
 
 -spec due(jobs()) -> integer() | infinity.
 due(#jobs{lanes = Lanes}) ->

@@ -28,6 +28,10 @@
 -define(STALL_MS, 60000).
 %% How long moves and losers wait for a registry to admit a member.
 -define(HEAL_MS, 5000).
+%% How long moves wait to learn which members are ready.  Until then each would only be parked.
+-define(VERDICTS_MS, 250).
+%% From so many moves of one start function on, the members are asked before the first one.
+-define(MANY_MOVES, 32).
 
 %% Where code is loaded at its first call, the first children that come would be down for so long.
 -define(MODULES, [
@@ -72,6 +76,7 @@
     holt_value
 ]).
 
+-type timer() :: tasks | due | tick | verdicts.
 -type task() :: check | catch_up | settle | judge | {heal, holt_deadline:deadline()}.
 
 -record(data, {
@@ -86,10 +91,11 @@
     takers = [] :: [holt_nif:member()],
     starts = holt_slow_starts:new() :: holt_slow_starts:starts(),
     will_proceed = false :: boolean(),
+    has_new_offers = false :: boolean(),
     has_quorum = true :: boolean(),
     %% The maps may lack the writes of the other side of a netsplit.
     is_unsettled = false :: boolean(),
-    timers = #{} :: #{tasks | due | tick => {reference(), AtMs :: integer()}},
+    timers = #{} :: #{timer() => {reference(), AtMs :: integer()}},
     %% No child starts while the maps get their first copy, or catch up after the loss of a member.
     tasks = #{} :: #{reference() => task()}
 }).
@@ -181,7 +187,7 @@ handle_call(Request, From, Data) ->
 answer({enter, Id}, {Keeper, _}, #data{name = Name}) ->
     holt_keepers:enter(Name, Id, Keeper, map_get(max_children, holt_children:config(Name)));
 answer({keeper, Id}, _From, #data{name = Name, jobs = Jobs, mode = none}) ->
-    case holt_jobs:is_waiting(Id, Jobs) andalso holt_keeper:find_or_appoint(Name, Id) of
+    case holt_jobs:has({start, Id}, Jobs) andalso holt_keeper:find_or_appoint(Name, Id) of
         {ok, Keeper} -> [Keeper];
         _ -> []
     end;
@@ -221,9 +227,10 @@ handle_info(proceed, Data) ->
     {noreply, proceed(Data#data{will_proceed = false})};
 handle_info(Message, #data{will_proceed = true} = Data) ->
     {noreply, handle(Message, Data)};
-handle_info(Message, Data) ->
-    self() ! proceed,
-    {noreply, handle(Message, Data#data{will_proceed = true})}.
+handle_info(Message, #data{jobs = Jobs} = Data) ->
+    WillProceed = holt_jobs:may_admit(Message, Jobs),
+    _ = WillProceed andalso erlang:send(self(), proceed),
+    {noreply, handle(Message, Data#data{will_proceed = WillProceed})}.
 
 %% @private
 %% When the root shuts down, each child goes on elsewhere.  When it has crashed, the records stay
@@ -294,14 +301,14 @@ handle(handoff_verdict, #data{jobs = Jobs} = Data) ->
 handle(check, #data{name = Name} = Data) ->
     case is_running(check, Data) of
         true -> Data;
-        false -> run(check, fun() -> holt_readiness:check(Name) end, Data)
+        false -> run(check, fun() -> holt_readiness:check(Name) end, await_verdicts(Data))
     end;
 handle({'DOWN', Monitor, process, _, _}, #data{name = Name, tasks = Tasks} = Data) ->
     Done = note_settlement(Data#data{tasks = maps:remove(Monitor, Tasks)}),
     %% A keeper may have asked while the last check was under way.
     case holt_readiness:has_questions(Name) of
         true -> handle(check, Done);
-        false -> Done
+        false -> Done#data{timers = maps:remove(verdicts, Done#data.timers)}
     end;
 handle({healing, Check}, #data{tasks = Tasks} = Data) ->
     Data#data{tasks = Tasks#{monitor(process, Check) => {heal, holt_deadline:new(?HEAL_MS)}}};
@@ -325,7 +332,7 @@ handle(tune, #data{name = Name} = Data) ->
     ok = holt_distribution:tune(Name),
     Data;
 handle({offer, _, _, _} = Offer, Data) ->
-    handle_job(Offer, pause_while_restoring(Data));
+    handle_job(Offer, Data#data{has_new_offers = true});
 handle(Message, Data) ->
     handle_job(Message, Data).
 
@@ -342,10 +349,17 @@ pause_while_restoring(Data) ->
         false -> Data
     end.
 
--spec fire(tasks | tick | due, #data{}) -> #data{}.
+-spec await_verdicts(#data{}) -> #data{}.
+await_verdicts(#data{name = Name} = Data) ->
+    case holt_readiness:has_questions(Name) of
+        true -> set_timer(verdicts, holt_deadline:new(?VERDICTS_MS), Data);
+        false -> Data
+    end.
+
+-spec fire(timer(), #data{}) -> #data{}.
 fire(tasks, Data) -> take(Data);
 fire(tick, Data) -> tick(Data);
-fire(due, Data) -> Data.
+fire(_DueOrVerdicts, Data) -> Data.
 
 %%--------------------------------------------------------------------
 %% The core's tasks and members
@@ -359,13 +373,24 @@ take(#data{name = Name} = Before) ->
         {Tasks, Next} ->
             #data{jobs = Jobs} = Noted = note_settlement(note_members(note_quorum(Before))),
             Perform = fun(Task, Acc) -> perform(Task, Name, Acc) end,
-            Data = Noted#data{jobs = lists:foldl(Perform, Jobs, Tasks)},
+            Data = Noted#data{jobs = lists:foldl(Perform, Jobs, news(Tasks, Noted))},
             case Next of
                 again -> set_timer(tasks, now, Data);
                 infinity -> Data;
                 Ms -> set_timer(tasks, holt_deadline:now_ms() + Ms, Data)
             end
     end.
+
+%% A hand-over queues the moves of all children when it begins, and the core asks for them again.
+-spec news([holt_nif:task()], #data{}) -> [holt_nif:task()].
+news(Tasks, #data{mode = none}) ->
+    Tasks;
+news(Tasks, #data{name = Name, jobs = Jobs}) ->
+    IsKnown = fun({Kind, Id} = Task) ->
+        Kind =:= move andalso holt_jobs:has(Task, Jobs) andalso
+            holt_keepers:process(Name, Id) =/= []
+    end,
+    [Task || Task <- Tasks, not IsKnown(Task)].
 
 -spec perform(holt_nif:task(), Name :: atom(), holt_jobs:jobs()) -> holt_jobs:jobs().
 perform({run, Id}, _Name, Jobs) ->
@@ -471,6 +496,8 @@ note_losses(Before, Lost, Joined, #data{name = Name} = Data) ->
 
 %% Admits what there is room for, answers a hand-over that is complete, and sets the timers.
 -spec proceed(#data{}) -> #data{}.
+proceed(#data{has_new_offers = true} = Data) ->
+    proceed(pause_while_restoring(Data#data{has_new_offers = false}));
 proceed(#data{name = Name, jobs = Before, mode = Mode} = Data) ->
     ok = holt_lost_nodes:note_returns(holt_children:config(Name)),
     Jobs = holt_jobs:admit(Mode, fun(Lane) -> is_paused(Lane, Data) end, Before),
@@ -487,6 +514,8 @@ is_paused(Lane, Data) when Lane =:= start; Lane =:= retry ->
     Data#data.is_unsettled orelse is_running(catch_up, Data);
 is_paused(_MoveOrConflict, #data{mode = rush}) ->
     false;
+is_paused(move, #data{timers = #{verdicts := _}}) ->
+    true;
 is_paused(_MoveOrConflict, #data{tasks = Tasks}) ->
     Deadlines = [Deadline || {heal, Deadline} <- maps:values(Tasks)],
     lists:any(fun(Deadline) -> holt_deadline:left(Deadline) > 0 end, Deadlines).
@@ -499,7 +528,8 @@ tick(#data{name = Name, jobs = Before} = Data) ->
     Ticked = interrupt_starts(Data#data{jobs = Jobs}),
     Checked =
         case Counts of
-            #{parked := 0, queued := 0} -> Ticked;
+            %% Of many active moves, some have yet to be placed, and need the verdicts renewed.
+            #{parked := 0, queued := 0, active := Active} when Active < ?MANY_MOVES -> Ticked;
             #{} -> handle(check, Ticked)
         end,
     %% A sweep starts the attempts of a merge over, so one that keeps failing would block a stop.
@@ -545,7 +575,21 @@ give_up(abandon, Data) ->
 give_up(Mode, #data{name = Name} = Data) ->
     _ = holt_nif:children_tune(Name, weight, 0),
     Begun = set_mode(Mode, Data#data{progress = {0, holt_deadline:now_ms()}}),
-    handle(balance, handle(wake, note_members(Begun))).
+    ask_takers(handle(balance, handle(wake, note_members(Begun)))).
+
+-spec ask_takers(#data{}) -> #data{}.
+ask_takers(#data{name = Name, jobs = Jobs, takers = Takers} = Data) ->
+    Config = holt_children:config(Name),
+    Verdicts = [
+        holt_readiness:verdict(Name, Taker, holt_readiness:function_need(Config, Function))
+     || {{move, {_, _, _} = Function}, Count} <- holt_jobs:sizes(Jobs),
+        Count >= ?MANY_MOVES,
+        Taker <- Takers
+    ],
+    case lists:member(unknown, Verdicts) of
+        true -> handle(check, Data);
+        false -> Data
+    end.
 
 %% Keepers read the fact to tell a child's own exit from one that a link has carried.
 -spec set_mode(holt_jobs:mode(), #data{}) -> #data{}.
@@ -644,7 +688,7 @@ is_running(Which, #data{tasks = Tasks}) ->
 
 %% A timer is only ever brought forward.  The one that it replaces fires later, and is ignored.  A
 %% timer of 0 would wait for the clock's next millisecond.
--spec set_timer(tasks | due | tick, now | integer() | infinity, #data{}) -> #data{}.
+-spec set_timer(timer(), now | integer() | infinity, #data{}) -> #data{}.
 set_timer(Which, now, #data{timers = Timers} = Data) ->
     Ref = make_ref(),
     self() ! {timeout, Ref, Which},

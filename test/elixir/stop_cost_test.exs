@@ -1,0 +1,47 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.StopCostTest do
+  @moduledoc "What a member that stops does for each idle child, by counts of calls."
+  use ExUnit.Case
+  alias Holt.Test
+
+  @sup StopCost.Sup
+  @children 200
+  @counted [
+    {:holt_nif, :child_get, 2},
+    {:holt_nif, :child_origin, 2},
+    {:holt_nif, :child_run, 4},
+    {:holt_nif, :child_give, 3},
+    {:holt_nif, :child_pass, 4},
+    {:holt_placement, :place, 6},
+    {:holt_keepers, :tree, 1},
+    {:holt_patience, :backlog, 1}
+  ]
+
+  test "an idle child's record is read three times and written once" do
+    %{nodes: [a, b] = nodes} = Lab.cluster(2)
+    options = [name: @sup, distribution: :local, ids: :generated]
+    spec = %{id: @sup, start: {Holt.Supervisor, :start_link, [options]}, type: :supervisor}
+
+    for node <- nodes,
+        do: {:ok, _} = Test.call(node, :supervisor, :start_child, [:kernel_sup, spec])
+
+    Lab.await(fn -> length(Test.call(a, :holt_placement, :takers, [@sup])) == 2 end)
+    child = %{id: :idle, start: {:gen_event, :start_link, []}}
+    for _ <- 1..@children, do: {:ok, _} = Test.call(a, Holt.Supervisor, :start_child, [@sup, child])
+
+    for mfa <- @counted, do: 1 = Test.call(a, :erlang, :trace_pattern, [mfa, true, [:call_count]])
+    :ok = Test.call(a, :supervisor, :terminate_child, [:kernel_sup, @sup])
+    calls = Map.new(@counted, &{elem(&1, 1), call_count(a, &1)})
+
+    assert %{child_pass: @children, child_run: 0, child_give: 0, child_origin: 0} = calls
+    # On a slow machine a child may be placed again, or have its mailbox measured.
+    assert calls.child_get - calls.place < 2.5 * @children
+    assert calls.tree == calls.backlog
+    Lab.await(fn -> Test.call(b, Holt.Supervisor, :count_children, [@sup]).active == @children end)
+  end
+
+  defp call_count(node, mfa) do
+    {:call_count, count} = Test.call(node, :erlang, :trace_info, [mfa, :call_count])
+    count
+  end
+end
