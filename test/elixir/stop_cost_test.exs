@@ -40,6 +40,27 @@ defmodule Holt.StopCostTest do
     Lab.await(fn -> Test.call(b, Holt.Supervisor, :count_children, [@sup]).active == @children end)
   end
 
+  test "a verdict that is renewed late still counts in a hand-over, and only there" do
+    start_supervised!({Holt.Supervisor, name: @sup, settle_ms: 1})
+    config = :holt_children.config(@sup)
+    {member, need} = {{:peer, node()}, {{:gen_event, :start_link, 0}, []}}
+    :ok = :sys.suspend(config.process)
+
+    :holt_keepers.set_fact(
+      config,
+      {:member, member, need},
+      {:ready, :holt_deadline.now_ms() - 2000}
+    )
+
+    for {handing_over, verdict} <- [true: :ready, false: :unknown] do
+      :holt_keepers.set_fact(config, :handing_over, handing_over)
+      assert :holt_readiness.verdict(@sup, member, need) == verdict
+    end
+
+    :holt_readiness.reset(@sup, [])
+    :ok = :sys.resume(config.process)
+  end
+
   defp call_count(node, mfa) do
     {:call_count, count} = Test.call(node, :erlang, :trace_info, [mfa, :call_count])
     count

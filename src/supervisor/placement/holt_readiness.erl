@@ -3,13 +3,13 @@
 %% @doc Which members can run a start function.  Each fact is learned once per node, not per child.
 %%
 %% A keeper that lacks a fact parks its job.  The scheduler then has the member asked, and again
-%% each second while jobs are parked or queued, or many are active.
+%% each second while jobs are parked or queued.
 -module(holt_readiness).
 
 -export([function_name/2, need/2, function_need/2]).
 -export([own/2, verdict/3, ask_member/2, refused/4, silent/2, topic/1]).
 %% For the scheduler, and for other nodes
--export([check/1, has_questions/1, reset/2, ask/2]).
+-export([check/1, has_questions/1, reset/2, forget_expired/1, ask/2]).
 
 -export_type([function_name/0, need/0, verdict/0]).
 
@@ -23,6 +23,8 @@
 %% How long an answer is good, and how long a member has for it.
 -define(FRESH_MS, 1000).
 -define(ASK_MS, 3000).
+%% How long `ready' is good in a hand-over.
+-define(HAND_OVER_MS, 30000).
 %% The time of the application controller to list the applications.
 -define(APPS_MS, 200).
 
@@ -136,22 +138,39 @@ verdict(Name, {Name, Node} = Member, Need) when Node =:= node() ->
     end;
 verdict(Name, {_, Node} = Member, Need) ->
     Config = holt_children:config(Name),
-    Now = holt_deadline:new(0),
-    case {holt_remote:is_linked(Node), holt_keepers:fact(Config, {member, Member, Need})} of
-        {false, _} ->
+    case holt_remote:is_linked(Node) andalso recall(Config, Member, Need) of
+        false ->
             ok = remember(Config, Member, Need, unlinked),
             unlinked;
-        {true, {ready, At}} when Now < At + 2 * ?FRESH_MS ->
-            ready;
-        {true, {Verdict, At}} when
-            Verdict =/= ready, Verdict =/= unlinked, Now < At + 3 * ?ASK_MS
-        ->
-            Verdict;
-        {true, _} ->
+        none ->
             ok = remember(Config, Member, Need, unknown),
             ok = holt_children:notify(Name, check),
-            unknown
+            unknown;
+        Verdict ->
+            Verdict
     end.
+
+-spec recall(holt_children:config(), holt_nif:member(), need()) -> verdict() | unknown | none.
+recall(Config, Member, Need) ->
+    case holt_keepers:fact(Config, {member, Member, Need}) of
+        {Verdict, At} when Verdict =/= unlinked ->
+            case is_current(Verdict, holt_deadline:now_ms() - At, Config) of
+                true -> Verdict;
+                false -> none
+            end;
+        _ ->
+            none
+    end.
+
+%% A scheduler that hands over thousands of children may be seconds late to renew `ready', and all
+%% their moves would begin again.  A member that is no longer ready refuses the next offer.
+-spec is_current(verdict() | unknown, AgeMs :: integer(), holt_children:config()) -> boolean().
+is_current(ready, AgeMs, _Config) when AgeMs < 2 * ?FRESH_MS ->
+    true;
+is_current(ready, AgeMs, Config) ->
+    AgeMs < ?HAND_OVER_MS andalso holt_keepers:fact(Config, handing_over) =:= true;
+is_current(_Verdict, AgeMs, _Config) ->
+    AgeMs < 3 * ?ASK_MS.
 
 %% @doc Returns the topic of new verdicts, for {@link holt_wait}.
 -spec topic(Name :: atom()) -> holt_wait:topic().
@@ -184,6 +203,14 @@ reset(Name, Gone) ->
     Patterns = [{member, '_', '_'} | [{outage, Member, '_'} || Member <- Gone]],
     lists:foreach(fun(P) -> holt_keepers:forget_facts(holt_children:config(Name), P) end, Patterns).
 
+%% @doc To be called before a hand-over, in which an old `ready' would count again.
+-spec forget_expired(Name :: atom()) -> ok.
+forget_expired(Name) ->
+    Config = holt_children:config(Name),
+    Now = holt_deadline:now_ms(),
+    Expired = [Key || {Key, {ready, At}} <- known(Name), not is_current(ready, Now - At, Config)],
+    lists:foreach(fun(Key) -> holt_keepers:forget_facts(Config, Key) end, Expired).
+
 -spec has_questions(Name :: atom()) -> boolean().
 has_questions(Name) ->
     lists:any(fun({_, {Verdict, _}}) -> Verdict =:= unknown end, known(Name)).
@@ -192,18 +219,20 @@ has_questions(Name) ->
 %% changed.
 -spec check(Name :: atom()) -> ok.
 check(Name) ->
+    Config = holt_children:config(Name),
     Now = holt_deadline:new(0),
     Tasks = [
         spawn_monitor(fun() -> check(Name, Member, Need, Before) end)
-     || {{_, Member, Need}, {Before, At}} <- known(Name), is_due(Before, Now - At)
+     || {{_, Member, Need}, {Before, At}} <- known(Name), is_due(Before, Now - At, Config)
     ],
     lists:foreach(fun await_task/1, Tasks).
 
 %% `ready' is renewed before it expires, or a whole queue would be parked for one question.
--spec is_due(verdict() | unknown, AgeMs :: integer()) -> boolean().
-is_due(unknown, _AgeMs) -> true;
-is_due(ready, AgeMs) when AgeMs >= 2 * ?FRESH_MS -> false;
-is_due(_Verdict, AgeMs) -> AgeMs > ?FRESH_MS div 2.
+-spec is_due(verdict() | unknown, AgeMs :: integer(), holt_children:config()) -> boolean().
+is_due(unknown, _AgeMs, _Config) -> true;
+is_due(_Verdict, AgeMs, _Config) when AgeMs =< ?FRESH_MS div 2 -> false;
+is_due(ready, AgeMs, Config) -> is_current(ready, AgeMs, Config);
+is_due(_Verdict, _AgeMs, _Config) -> true.
 
 -spec check(Name :: atom(), holt_nif:member(), need(), Before :: verdict() | unknown) -> ok.
 check(Name, Member, Need, Before) ->

@@ -221,20 +221,26 @@ may_admit(_Message, _Jobs) ->
 
 %% @doc Admits all jobs that have room, unless their kind of lane is paused.
 -spec admit(mode(), IsPaused :: fun((Lane :: atom()) -> boolean()), jobs()) -> jobs().
-admit(Mode, IsPaused, #jobs{name = Name, lanes = Lanes} = Jobs) ->
+admit(Mode, IsPaused, Jobs) ->
+    admit(Mode, IsPaused, holt_deadline:now_ms(), Jobs).
+
+%% The time stands still meanwhile.  Beginning many jobs can outlast a beat of holt_pace, and they
+%% would count as slow only because the messages about their ends have not been read.
+-spec admit(mode(), fun((atom()) -> boolean()), Now :: integer(), jobs()) -> jobs().
+admit(Mode, IsPaused, Now, #jobs{name = Name, lanes = Lanes} = Jobs) ->
     Condition = fun({Kind, Function}) ->
         case IsPaused(Kind) of
             true -> paused;
             false -> holt_health:condition(holt_children:config(Name), Function)
         end
     end,
-    case holt_lanes:admit(holt_deadline:now_ms(), Condition, Lanes) of
+    case holt_lanes:admit(Now, Condition, Lanes) of
         {[], Next} ->
             Jobs#jobs{lanes = Next};
         {Admitted, Next} ->
             Begin = fun({Key, Data}, Acc) -> begin_job(Key, Data, Mode, Acc) end,
             %% A job that had nothing left to do has made room again.
-            admit(Mode, IsPaused, lists:foldl(Begin, Jobs#jobs{lanes = Next}, Admitted))
+            admit(Mode, IsPaused, Now, lists:foldl(Begin, Jobs#jobs{lanes = Next}, Admitted))
     end.
 
 -spec begin_job(holt_lanes:key(), Data :: term(), mode(), jobs()) -> jobs().

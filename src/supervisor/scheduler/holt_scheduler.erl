@@ -528,8 +528,7 @@ tick(#data{name = Name, jobs = Before} = Data) ->
     Ticked = interrupt_starts(Data#data{jobs = Jobs}),
     Checked =
         case Counts of
-            %% Of many active moves, some have yet to be placed, and need the verdicts renewed.
-            #{parked := 0, queued := 0, active := Active} when Active < ?MANY_MOVES -> Ticked;
+            #{parked := 0, queued := 0} -> Ticked;
             #{} -> handle(check, Ticked)
         end,
     %% A sweep starts the attempts of a merge over, so one that keeps failing would block a stop.
@@ -574,6 +573,7 @@ give_up(abandon, Data) ->
     Abandoned;
 give_up(Mode, #data{name = Name} = Data) ->
     _ = holt_nif:children_tune(Name, weight, 0),
+    ok = holt_readiness:forget_expired(Name),
     Begun = set_mode(Mode, Data#data{progress = {0, holt_deadline:now_ms()}}),
     ask_takers(handle(balance, handle(wake, note_members(Begun)))).
 
