@@ -203,7 +203,7 @@ defmodule Holt.PortedClusterTest do
     Lab.record_logs(node, book)
     arguments = [:key, Lab.Worker, :start_link, [[]]]
     assert Test.call(node, Holt, :register_name, arguments) == {:error, :no_node_available}
-    assert Lab.logs(book, "weight: 0") == [node]
+    Lab.await(fn -> Lab.logs(book, "weight: 0") == [node] end)
   end
 
   @tag :extended

@@ -88,7 +88,9 @@ types_share_a_statement_with_fields(Config) ->
     Rows = [{<<"a">>, Index(<<"a">>)}, {<<"b">>, Index(<<"b">>)}, {<<"plain">>, []}],
     Calls = [[{Kind, <<"key">>}, 0, <<"data">>, none | Its] || {Kind, Its} <- Rows],
     ?assertMatch([{ok, _}, {ok, _}, {ok, _}], holt_postgres_batch:run(handle(#{}), save, Calls)),
-    Select = "SELECT kind, coalesce(id || (fields->>'v'), '-') FROM holt_store ORDER BY kind",
+    Select =
+        "SELECT kind, coalesce(id || (fields->>'v'), '-') FROM holt_store"
+        " WHERE lease_until IS NULL ORDER BY kind",
     Expected = [[<<"a">>, <<"aa">>], [<<"b">>, <<"bb">>], [<<"plain">>, <<"-">>]],
     ?assertEqual(Expected, sql(Config, Select)).
 

@@ -295,7 +295,7 @@ policy_by_row_fails_only_the_hidden_entities(Config) ->
     ?assertEqual([1], add(A, [visible])),
     Get = fun(Id) -> catch holt_entity:call(?E, Id, get, 30000) end,
     Results = lists:sort(call(A, holt_parallel, map, [Get, lists:seq(1, 8), 30000])),
-    ?assertEqual(Old, [Id || {Id, {'EXIT', {Why, _}}} <- Results, Why =:= Hidden]),
+    ?assertEqual(Old, [Id || {Id, {'EXIT', {Why, _}}} <- Results, Why =:= Hidden], Results),
     ?assertEqual(lists:seq(1, 8) -- Old, [Id || {Id, #{}} <- Results]),
     ?assertEqual(error, call(A, holt_entity, peek, [?E, missing])),
     ?assertEqual(ok, call(A, holt_cluster, readiness, [])),

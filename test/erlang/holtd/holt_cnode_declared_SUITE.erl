@@ -264,7 +264,7 @@ old([A | _] = Nodes, Ebin, Config) ->
 
 programs_of_release_0_5_0(Config) ->
     with_release_0_5_0(fun(Old) ->
-        Make = "unset MAKEFLAGS; make -s priv/holtd priv/holt release_FLAGS=-O0 CFLAGS=-w",
+        Make = "unset MAKEFLAGS; flock . make -s priv/holtd priv/holt release_FLAGS=-O0 CFLAGS=-w",
         ?assertEqual("built\n", os:cmd(["cd '", Old, "' && ", Make, " && echo built"])),
         holt_ct_cluster:with_nodes(1, [], fun([A] = Nodes) ->
             holt_ct_declared:start(Nodes, shop()),
