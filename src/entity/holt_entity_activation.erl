@@ -4,7 +4,8 @@
 %% and spawns the process there.  The member may refuse ({@link holt_entity_gate}).
 -module(holt_entity_activation).
 
--export([new/0, for_call/0, here/5, on_this_node/2, await_name/3, elsewhere/3, older_members/3, child/2]).
+-export([new/0, for_call/0]).
+-export([here/5, on_this_node/2, await_name/3, elsewhere/3, older_members/3, child/2]).
 
 -export_type([attempts/0, result/0, failure/0]).
 

@@ -220,8 +220,8 @@ for_many(due, Size, Table) ->
         [" UNION ALL SELECT -1, ms, data FROM ", signatures(Table), ") AS pages"]
     ].
 
-%% Each signature comes with the time that it has left.  A policy may hide signatures, or keep a role
-%% from writing one, and so counts as an unknown signature that is valid now.
+%% Each signature comes with the time that it has left.  A policy may hide signatures, or keep a
+%% role from writing one, and so counts as an unknown signature that is valid now.
 -spec signatures(Table :: binary()) -> iodata().
 signatures(Table) ->
     [

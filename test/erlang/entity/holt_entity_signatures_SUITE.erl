@@ -141,6 +141,9 @@ beside_previous_release(Options, Config) ->
 %% The failure of such a load is not lost with its process.
 load_begins_before_the_call(Config) ->
     #{nodes := [Caller, Host]} = cluster(2, children(#{}, Config)),
+    %% Until then a member may be without weight, while it checks its store.
+    Nodes = [Caller, Host],
+    [await(fun() -> call(Node, holt_ct_types, are_able, [?E, Nodes]) end) || Node <- Nodes],
     Id = id_on(Host),
     [1] = add(Caller, [Id]),
     ok = call(Caller, holt_entity, stop, [?E, Id]),
