@@ -179,8 +179,19 @@ work(Port, Load, Connection) ->
             work(Port, Load, Connection)
     end.
 
-reconnect(Port, none) -> connect(Port);
-reconnect(_Port, Connection) -> Connection.
+reconnect(Port, none) ->
+    {Db, _} = Connection = connect(Port),
+    Worker = self(),
+    spawn(fun() -> close_after(monitor(process, Worker), Db) end),
+    Connection;
+reconnect(_Port, Connection) ->
+    Connection.
+
+%% The driver has no link, and the pools of a suite's cases would use up the server's connections.
+close_after(Monitor, Db) ->
+    receive
+        {'DOWN', Monitor, _, _, _} -> exit(Db, kill)
+    end.
 
 %% Debian's driver also loads into the other OTP releases.
 connect(Port) ->
