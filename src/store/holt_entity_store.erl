@@ -623,15 +623,14 @@ for_each(Failure, Count) ->
     lists:duplicate(Count, Failure).
 
 -spec batch(store(), holt_store:operation(), [call(), ...]) -> Returned :: term().
-batch(#store{module = Module} = Store, Operation, Calls) when ?IS_POSTGRES(Module) ->
+batch(#store{module = Module, ms = Ms} = Store, Operation, Calls) when ?IS_POSTGRES(Module) ->
     OfKinds = [[{Kind, Key} | Rest] || {#store{kind = Kind}, [Key | Rest]} <- Calls],
-    %% A load presents no token, and a first save the token 0.
     Takers = [
         Copy
-     || {#store{copy = {_, _} = Copy}, [_Key, Token | _]} <- Calls,
-        Token =:= none orelse Token =:= 0
+     || {#store{copy = {_, _} = Copy}, Arguments} <- Calls,
+        holt_postgres_batch:takes_row(Operation, Arguments)
     ],
-    Handle = (Store#store.handle)#{signing := {Store#store.signer, Takers}},
+    Handle = (Store#store.handle)#{signing := {{Store#store.signer, Ms}, Takers}},
     invoke(Store#store{module = holt_postgres_batch, handle = Handle}, run, [Operation, OfKinds]);
 batch(Store, Operation, Calls) ->
     invoke(Store, batch, [Operation, [Arguments || {_Store, Arguments} <- Calls]]).

@@ -4,13 +4,18 @@
 %% come after the commit.
 -module(holt_postgres_error).
 
--export([classify/1, is_disconnect/1, is_of_one_row/1, cause_in_shared/1]).
+-export([classify/1, is_disconnect/1, is_of_one_row/1, is_of_schema/1, cause_in_shared/1]).
 -export([is_missing_table/1, denies_writes/1, sqlstate/1]).
 
 -define(READ_ONLY, <<"25006">>).
 -define(NO_PRIVILEGE, <<"42501">>).
 -define(SEQUENCE_EXHAUSTED, <<"2200H">>).
 -define(INVALID_TEXT, <<"22P02">>).
+%% The connection, the transaction's state, a prepared statement, a rollback, resources, locks, an
+%% operator, the system, and an internal error
+-define(SERVER_CLASSES, [
+    <<"08">>, <<"25">>, <<"26">>, <<"40">>, <<"53">>, <<"55">>, <<"57">>, <<"58">>, <<"XX">>
+]).
 
 -spec classify(Reason :: term()) -> holt_store:error_class().
 classify(row_trigger) ->
@@ -63,6 +68,15 @@ is_disconnect(Code, _Reason) -> Code =:= none.
 -spec is_of_one_row(Reason :: term()) -> boolean().
 is_of_one_row(Reason) ->
     is_row_code(sqlstate(Reason)).
+
+%% @doc Returns whether the table's definition has refused a statement, as a constraint, a trigger
+%% or a policy does.  The other errors concern the server or the connection, and may pass.
+-spec is_of_schema(Reason :: term()) -> boolean().
+is_of_schema(Reason) ->
+    case sqlstate(Reason) of
+        none -> false;
+        <<Class:2/binary, _/binary>> -> not lists:member(Class, ?SERVER_CLASSES)
+    end.
 
 %% @doc Returns whether the connection is read-only, or its role lacks a privilege.
 -spec denies_writes(Reason :: term()) -> boolean().

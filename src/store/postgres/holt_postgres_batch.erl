@@ -13,7 +13,7 @@
 %% the writer instead, so that no kind waits for the search among the rows of another.
 -module(holt_postgres_batch).
 
--export([run/3, reindex/2]).
+-export([run/3, takes_row/2, reindex/2]).
 
 %% The token of a key that has no row.  The sequence starts at 1.
 -define(NO_ROW, 0).
@@ -36,6 +36,12 @@ run(Handle, save, Calls) -> save(Handle, Calls);
 run(Handle, renew, Calls) -> renew(Handle, Calls);
 run(Handle, delete, Calls) -> delete(Handle, Calls).
 
+%% @doc Returns whether a call may take the row of another copy, and so needs a signature.
+-spec takes_row(holt_store:operation(), Arguments :: [term(), ...]) -> boolean().
+takes_row(acquire, _Arguments) -> true;
+takes_row(save, [_Key, Token | _]) -> Token =:= ?NO_ROW;
+takes_row(_RenewOrDelete, _Arguments) -> false.
+
 %% A placeholder is removed, since an entity that has loaded nothing would leave it there for good.
 %% The copy that was about to fill it is fenced either way.
 -spec acquire(handle(), [call()]) -> [acquired()].
@@ -50,9 +56,10 @@ acquire(#{placeholder := Blank} = Handle, Calls) ->
 %% A row that no signature covers must not be used.
 -spec take_over(handle(), fun(() -> Found)) -> Found when Found :: #{key() => found()}.
 take_over(Handle, Take) ->
-    Found = holt_postgres_signer:renew_during(Take, Handle),
+    Renewal = holt_postgres_signer:start_renewal(Handle),
+    Found = Take(),
     HasTaken = lists:any(fun erlang:is_list/1, maps:values(Found)),
-    case HasTaken andalso holt_postgres_signer:cover(Handle) of
+    case HasTaken andalso holt_postgres_signer:cover(Renewal, Handle) of
         {error, _} = Error -> maps:from_keys(maps:keys(Found), Error);
         _CoveredOrNeedless -> Found
     end.

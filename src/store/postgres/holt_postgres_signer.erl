@@ -7,9 +7,9 @@
 %% beside its own work.
 -module(holt_postgres_signer).
 
--export([offer/3, renew_during/2, cover/1]).
+-export([offer/3, start_renewal/1, cover/1, cover/2]).
 
--export_type([signing/0]).
+-export_type([signing/0, renewal/0]).
 
 %% A statement renews the signatures that end within this time.
 -define(MARGIN_MS, 2500).
@@ -18,38 +18,63 @@
 
 -type handle() :: holt_postgres_query:handle().
 -type signature() :: holt_signature:signature().
-%% The copies for which a statement takes rows, and the name of the process that renews.
+%% The name and time limit of the process that renews.
+-type renewer() :: {Name :: atom(), Ms :: pos_integer()}.
+%% The copies for which a statement takes rows.
 %% `anonymous': a user's store calls this one, and its query function may work in no other process.
--type signing() :: {Renewer :: atom(), [{signature(), Copy :: pid()}]} | anonymous.
+-type signing() :: {renewer(), [{signature(), Copy :: pid()}]} | anonymous.
+-opaque renewal() :: pid() | none.
 
 %% @doc Notes the signature that the next copies of a type will usually have.
 -spec offer(handle(), Type :: module(), signature() | none) -> ok.
 offer(#{scope := Scope}, Type, Signature) ->
     holt_node_facts:put({?MODULE, Type}, {Scope, Signature}).
 
-%% @doc Runs statements that may take rows over, and meanwhile renews their signatures if need be.
--spec renew_during(fun(() -> Result), handle()) -> Result.
-renew_during(Take, Handle) ->
-    Renewal = start_renewal(Handle),
-    Result = Take(),
-    ok = await(Renewal),
-    Result.
+%% @doc Renews the handle's signatures in the background, if they end soon.
+-spec start_renewal(handle()) -> renewal().
+start_renewal(#{signing := anonymous}) ->
+    none;
+start_renewal(#{signing := {Renewer, _Copies}} = Handle) ->
+    case ending(?MARGIN_MS, Handle) of
+        [] -> none;
+        Needed -> spawn(fun() -> renew(Renewer, Needed, Handle) end)
+    end.
 
 %% @doc Returns when the table has signatures that cover the handle's takeovers until now.
 -spec cover(handle()) -> ok | {error, term()}.
-cover(#{signing := anonymous, kind := Kind} = Handle) ->
-    sign(ending([holt_signature:anonymous(Kind)], 0, Handle), Handle);
-cover(#{signing := {_Renewer, Copies}} = Handle) ->
-    {Signatures, Pids} = lists:unzip(Copies),
-    %% A copy that was killed may have a successor here, which its signature does not concern.
-    _ = lists:all(fun erlang:is_process_alive/1, Pids) orelse holt_postgres_witness:doubt(Handle),
-    sign(ending(Signatures, 0, Handle), Handle).
+cover(Handle) ->
+    cover(none, Handle).
 
--spec ending([signature()], WithinMs :: non_neg_integer(), handle()) -> [signature()].
-ending(Signatures, Ms, Handle) ->
+%% @doc Like {@link cover/1}.  It waits for the renewal only if a signature has ended.
+-spec cover(renewal(), handle()) -> ok | {error, term()}.
+cover(Renewal, Handle) ->
+    _ = has_lost_copy(Handle) andalso holt_postgres_witness:doubt(Handle),
+    case ending(0, Handle) of
+        [] ->
+            ok;
+        _Ended ->
+            ok = await(Renewal),
+            sign(ending(0, Handle), Handle)
+    end.
+
+%% A copy that was killed may have a successor here, which its signature does not concern.
+-spec has_lost_copy(handle()) -> boolean().
+has_lost_copy(#{signing := anonymous}) ->
+    false;
+has_lost_copy(#{signing := {_Renewer, Copies}}) ->
+    lists:any(fun({_Signature, Pid}) -> not is_process_alive(Pid) end, Copies).
+
+-spec ending(WithinMs :: non_neg_integer(), handle()) -> [signature()].
+ending(Ms, Handle) ->
     Valid = valid(Handle),
     Then = holt_deadline:new(Ms),
-    lists:usort([Signature || Signature <- Signatures, maps:get(Signature, Valid, Then) =< Then]).
+    [Signature || Signature <- needed(Handle), maps:get(Signature, Valid, Then) =< Then].
+
+-spec needed(handle()) -> [signature()].
+needed(#{signing := anonymous, kind := Kind}) ->
+    [holt_signature:anonymous(Kind)];
+needed(#{signing := {_Renewer, Copies}}) ->
+    lists:usort([Signature || {Signature, _Pid} <- Copies]).
 
 -spec valid(handle()) -> #{signature() => UntilMs :: integer()}.
 valid(#{scope := Scope}) ->
@@ -58,32 +83,24 @@ valid(#{scope := Scope}) ->
         Valid -> Valid
     end.
 
-%% The link gives the renewal the time limit of its statement.
--spec start_renewal(handle()) -> Monitor :: reference() | none.
-start_renewal(#{signing := anonymous}) ->
-    none;
-start_renewal(#{signing := {Renewer, Copies}} = Handle) ->
-    case ending([Signature || {Signature, _Pid} <- Copies], ?MARGIN_MS, Handle) of
-        [] ->
-            none;
-        Needed ->
-            {_, Monitor} = spawn_opt(fun() -> renew(Renewer, Needed, Handle) end, [link, monitor]),
-            Monitor
-    end.
-
--spec await(Monitor :: reference() | none) -> ok.
+-spec await(renewal()) -> ok.
 await(none) ->
     ok;
-await(Monitor) ->
+await(Renewal) ->
+    Monitor = monitor(process, Renewal),
     receive
         {'DOWN', Monitor, process, _, _} -> ok
     end.
 
-%% The name keeps the renewals to one connection of the pool.
--spec renew(Renewer :: atom(), Needed :: [signature()], handle()) -> ok | {error, term()}.
-renew(Renewer, Needed, Handle) ->
-    try register(Renewer, self()) of
-        true -> sign(lists:sublist(lists:uniq(Needed ++ offered(Handle)), ?SIGNATURES_MAX), Handle)
+%% The name keeps the renewals to one connection of the pool.  A failure needs no report, since the
+%% load that finds its signature ended writes it again.
+-spec renew(renewer(), Needed :: [signature()], handle()) -> ok.
+renew({Name, Ms}, Needed, Handle) ->
+    try register(Name, self()) of
+        true ->
+            Signatures = lists:sublist(lists:uniq(Needed ++ offered(Handle)), ?SIGNATURES_MAX),
+            _ = holt_deadline:within(fun() -> sign(Signatures, Handle) end, Ms),
+            ok
     catch
         error:badarg -> ok
     end.
@@ -114,7 +131,8 @@ sign(Signatures, #{scope := Scope} = Handle) ->
             {error, Reason}
     end.
 
-%% A table that is partitioned by kind may serve the entities and yet take no signature.
+%% A table that is partitioned by kind may serve the entities and yet take no signature.  The other
+%% nodes find that out too, and check their tokens.  They cannot know of a failure that passes.
 -spec write([signature(), ...], handle()) -> {ok, AreStored :: boolean()} | {error, term()}.
 write(Signatures, Handle) ->
     {Size, Values} = holt_postgres_sql:padded([[Signature] || Signature <- Signatures]),
@@ -122,8 +140,8 @@ write(Signatures, Handle) ->
         {ok, Rows} ->
             {ok, length(Rows) =:= length(Signatures)};
         {error, Reason} ->
-            case holt_postgres_error:cause_in_shared(Reason) of
-                all_kinds -> {error, Reason};
-                _OfThisKind -> {ok, false}
+            case holt_postgres_error:is_of_schema(Reason) of
+                true -> {ok, false};
+                false -> {error, Reason}
             end
     end.

@@ -16,6 +16,8 @@
 -define(FRESH_MS, 3000).
 -define(IDS, lists:seq(1, 20)).
 -define(SIGNATURES, " WHERE kind = '$holt_nodes'").
+%% A part of the statement that signs.
+-define(SIGN, <<"spare AS">>).
 
 suite() ->
     [{timetrap, {minutes, 3}}].
@@ -25,11 +27,14 @@ all() ->
         rested_entities_ask_nothing_beside_a_peer,
         script_is_noticed,
         load_begins_before_the_call,
+        passing_error_lets_no_load_go_unsigned,
         rows_of_signatures_are_reused_and_not_awaited
     ] ++
         holt_ct:extended([
             one_check_vouches_for_all_between_long_polls,
             late_load_signs_again,
+            load_with_valid_signature_passes_hung_renewal,
+            slow_early_load_needs_no_check,
             first_save_of_a_killed_copy_is_noticed,
             table_without_signatures_has_checks,
             member_of_previous_release_counts_until_it_leaves
@@ -89,6 +94,50 @@ late_load_signs_again(Config) ->
     rest(),
     ?assertEqual([2], read(Server, [a])).
 
+passing_error_lets_no_load_go_unsigned(Config) ->
+    [Server, Script] = [lone_node(#{}, Config) || _ <- [server, script]],
+    [1] = add(Server, [a]),
+    DiskIsFull = fun(Sql, _Parameters, Run) ->
+        case binary:match(Sql, ?SIGN) of
+            nomatch -> Run();
+            _ -> {error, #{pg_code => <<"53100">>}}
+        end
+    end,
+    ok = call(Script, holt_ct_postgres, fault, [{through, DiskIsFull}]),
+    ?assertMatch([{error, {{store_error, #{pg_code := <<"53100">>}}, _}}], add(Script, [a])),
+    ok = call(Script, holt_ct_postgres, fault, [none]),
+    ?assertEqual([2], add(Script, [a])).
+
+load_with_valid_signature_passes_hung_renewal(Config) ->
+    A = lone_node(#{store_ms => 10 * ?WAIT_MS}, Config),
+    [1] = add(A, [a]),
+    hold(A, ?SIGN),
+    Reload = fun() ->
+        ok = call(A, holt_entity, stop, [?E, a]),
+        ?assertEqual([1], read(A, [a])),
+        is_pid(call(A, erlang, whereis, [held]))
+    end,
+    await(Reload).
+
+%% On a busy machine the load may end up after a change of the members, which needs a check.
+slow_early_load_needs_no_check(Config) ->
+    {Caller, Host} = caller_and_host(#{store_ms => ?WAIT_MS}, Config),
+    Id = id_on(Host),
+    [1] = add(Caller, [Id]),
+    sql(Config, "CREATE POLICY without_signatures ON holt_store USING (true)"),
+    SlowRead = fun() ->
+        ok = call(Caller, holt_entity, stop, [?E, Id]),
+        hold(Host, <<"taken AS">>),
+        Read = holt_ct_writer:spawn_call(fun() -> read(Caller, [Id]) end),
+        await_held(Host),
+        Finish = fun() ->
+            release(Host),
+            ?assertEqual([[1]], holt_ct_writer:results([Read]))
+        end,
+        checks_after_rest([Host], Finish) =:= 0
+    end,
+    await(SlowRead).
+
 first_save_of_a_killed_copy_is_noticed(Config) ->
     A = lone_node(#{store_ms => ?WAIT_MS}, Config),
     hold(A, <<"(kind, key, data, due_ms)">>),
@@ -140,10 +189,7 @@ beside_previous_release(Options, Config) ->
 
 %% The failure of such a load is not lost with its process.
 load_begins_before_the_call(Config) ->
-    #{nodes := [Caller, Host]} = cluster(2, children(#{}, Config)),
-    %% Until then a member may be without weight, while it checks its store.
-    Nodes = [Caller, Host],
-    [await(fun() -> call(Node, holt_ct_types, are_able, [?E, Nodes]) end) || Node <- Nodes],
+    {Caller, Host} = caller_and_host(#{}, Config),
     Id = id_on(Host),
     [1] = add(Caller, [Id]),
     ok = call(Caller, holt_entity, stop, [?E, Id]),
@@ -182,6 +228,12 @@ children(Options, Config) ->
 lone_node(Options, Config) ->
     #{nodes := [Node]} = cluster(1, children(Options, Config)),
     Node.
+
+%% A member may be without weight while it checks its store.
+caller_and_host(Options, Config) ->
+    #{nodes := [Caller, Host] = Nodes} = cluster(2, children(Options, Config)),
+    [await(fun() -> call(Node, holt_ct_types, are_able, [?E, Nodes]) end) || Node <- Nodes],
+    {Caller, Host}.
 
 read(Node, Ids) ->
     call(Node, fun() -> [maps:get(n, holt_entity:call(?E, Id, get, ?WAIT_MS), 0) || Id <- Ids] end).
