@@ -59,10 +59,7 @@ page(Config, #{read := Read} = Query) ->
     Running = with_process(Config, Changes),
     IsDirect = fun(#change{id = Id}) -> Read =:= tokens andalso not lists:member(Id, Running) end,
     {Direct, Others} = lists:partition(IsDirect, Changes),
-    Unsaved = lists:flatmap(fun(Batch) -> save(Config, Batch) end, batches(Direct, 0, [])),
-    %% A copy that has lost its token to this page still reads the right state, so a signature that
-    %% fails costs it only a fenced save.
-    _ = Direct =:= [] orelse holt_entity_store:sign(map_get(store, Config)),
+    Unsaved = save_signed(Config, Direct),
     Failed = [{Id, Why} || {failed, Id, Why} <- Outcomes] ++ ask_all(Config, Others ++ Unsaved),
     {Rows, [{holt_entity_sandbox:id(Id), Why} || {Id, Why} <- Failed]}.
 
@@ -95,6 +92,18 @@ convert(#{version := Version} = Config, Id, Stored, Read) ->
 
 %%--------------------------------------------------------------------
 %% Without the entity
+
+%% The first signature warns the copies that the lookup has missed, and the second covers saves that
+%% have outlasted it.  Such a copy still reads the right state, so a signature that fails costs it
+%% only a fenced save.
+-spec save_signed(config(), [#change{}]) -> Unsaved :: [#change{}].
+save_signed(_Config, []) ->
+    [];
+save_signed(#{store := Store} = Config, Changes) ->
+    _ = holt_entity_store:sign(Store),
+    Unsaved = lists:flatmap(fun(Batch) -> save(Config, Batch) end, batches(Changes, 0, [])),
+    _ = holt_entity_store:sign(Store),
+    Unsaved.
 
 -spec batches([#change{}], Bytes :: non_neg_integer(), Batch :: [#change{}]) -> [[#change{}, ...]].
 batches([], _Bytes, Batch) ->
