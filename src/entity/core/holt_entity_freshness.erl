@@ -85,7 +85,7 @@ confirmed(Ms, #freshness{confirmed_ms = Later} = Freshness) when Later =/= none,
 confirmed(Ms, #freshness{changed_ms = ChangedMs}) ->
     #freshness{
         confirmed_ms = Ms,
-        refresh_at = Ms + ?REFRESH_MS,
+        refresh_at = refresh_at(Ms),
         check_at = Ms + ?FRESH_MS,
         changed_ms = ChangedMs
     }.
@@ -97,7 +97,7 @@ vouched(AfterMs, UntilMs, #freshness{confirmed_ms = Ms} = Freshness) when
 ->
     Limit = Ms + holt_signature:kept_ms(),
     Freshness#freshness{
-        refresh_at = min(UntilMs + ?REFRESH_MS, Limit - ?AHEAD_MS),
+        refresh_at = min(refresh_at(UntilMs), Limit - ?AHEAD_MS),
         check_at = min(UntilMs + ?FRESH_MS, Limit)
     };
 vouched(_AfterMs, _UntilMs, Freshness) ->

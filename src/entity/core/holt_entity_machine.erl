@@ -321,7 +321,7 @@ arrive(#request{origin = Origin} = Request, #machine{now = #now{ms = Now}} = Mac
 -spec stored(holt_writer_copy:result(), Number :: non_neg_integer(), machine()) -> machine().
 stored({rejected, _Source, _Why} = Rejection, _Number, Machine) ->
     Machine#machine{rejection = Rejection};
-stored(Result, Number, #machine{preload = {running, Number}} = Machine) ->
+stored(Result, Number, #machine{preload = {running, Number, _}} = Machine) ->
     holt_entity_preload:finished(Result, Machine);
 stored({error, Why}, Number, #machine{saves = Saves} = Machine) ->
     Next = Machine#machine{saves = holt_entity_saves:failed(Number, Saves)},

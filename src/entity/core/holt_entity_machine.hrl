@@ -30,7 +30,9 @@
     state = none :: holt_entity_state:state() | none,
     %% For holt_entity_preload.
     preload = none ::
-        none | {running, pos_integer()} | {done, pos_integer(), holt_writer_copy:result()},
+        none
+        | {running, pos_integer(), BeganMs :: integer()}
+        | {done, pos_integer(), holt_writer_copy:result()},
     %% The request whose change has stopped the previous copy.
     rejection = none :: holt_writer_rejections:rejection() | none,
     saves :: holt_entity_saves:saves(),

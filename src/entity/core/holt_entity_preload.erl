@@ -13,18 +13,18 @@
 
 %% @doc Begins the load that this request will need, unless the request would be refused.
 -spec start(#request{}, #machine{}) -> #machine{}.
-start(Request, #machine{config = Config} = Machine) ->
+start(Request, #machine{config = Config, now = #now{ms = Now}} = Machine) ->
     case holt_entity_admission:store([acquire, save], Request, Config) of
         none ->
             #machine{waits = {load, Number}} = Sent = holt_entity_effects:acquire(Request, Machine),
-            Sent#machine{waits = none, preload = {running, Number}};
+            Sent#machine{waits = none, preload = {running, Number, Now}};
         store ->
             Machine
     end.
 
 %% @doc Keeps the writer's result.  If no request comes, the entity stops soon.
 -spec finished(holt_writer_copy:result(), #machine{}) -> #machine{}.
-finished(Result, #machine{preload = {running, Number}, saves = Saves} = Machine) ->
+finished(Result, #machine{preload = {running, Number, _}, saves = Saves} = Machine) ->
     holt_entity_idle:arm(Machine#machine{
         waits = none,
         preload = {done, Number, Result},
@@ -35,8 +35,9 @@ finished(Result, #machine{preload = {running, Number}, saves = Saves} = Machine)
 %% not be the expected one, so the limits of that must not refuse it.
 -spec take(#request{}, #machine{}) ->
     {waits | again, #machine{}} | {done, pos_integer(), holt_writer_copy:result(), #machine{}}.
-take(Request, #machine{preload = {running, Number}} = Machine) ->
-    {waits, holt_entity_effects:wait({load, Number}, Request, Machine)};
+take(Request, #machine{preload = {running, Number, BeganMs}} = Machine) ->
+    Waiting = Request#request{is_checked = serves_as_check(BeganMs, Request, Machine)},
+    {waits, holt_entity_effects:wait({load, Number}, Waiting, Machine)};
 take(#request{origin = Origin}, #machine{preload = {done, _, Result}} = Machine) when
     Result =:= cancelled; Result =:= overloaded, Origin =/= call
 ->
@@ -45,3 +46,12 @@ take(Request, #machine{preload = {done, Number, Result}} = Machine) ->
     Admitted = Request#request{is_admitted = true},
     Waiting = holt_entity_effects:wait({load, Number}, Admitted, Machine),
     {done, Number, Result, Waiting#machine{preload = none}}.
+
+%% The load has begun before the request, so it counts as a check of that time, however long it
+%% takes.  Other operations than calls may need a check that begins after them.
+-spec serves_as_check(BeganMs :: integer(), #request{}, #machine{}) -> boolean().
+serves_as_check(BeganMs, #request{operation = {call, _}}, #machine{now = Now} = Machine) ->
+    Freshness = holt_entity_freshness:confirmed(BeganMs, Machine#machine.freshness),
+    holt_entity_freshness:need(Now#now.ms, Freshness) =/= check;
+serves_as_check(_BeganMs, _Request, _Machine) ->
+    false.

@@ -83,7 +83,7 @@ exit_with(Reason, Machine) -> fail({crashed, Reason}, Machine).
 -spec stop(Reason :: term(), machine()) -> machine().
 stop(_Reason, #machine{phase = {stopping, _}} = Machine) ->
     Machine;
-stop(Reason, #machine{preload = {running, Number}} = Machine) ->
+stop(Reason, #machine{preload = {running, Number, _}} = Machine) ->
     stop(Reason, Machine#machine{preload = none, waits = {load, Number}});
 stop(Reason, #machine{waits = {load, _}} = Machine) ->
     stop(Reason, add(cancel_load, Machine#machine{waits = none}));
