@@ -101,6 +101,7 @@ late({Work, Type}, {Since, Id}, Now, Causes) ->
     (finding(Kind, Type))#{
         since => Since,
         after_ms := ?LATE_MS,
+        is_explained => has_failing_store(Type),
         message => [
             [What, " are late: the oldest, for ", holt_problem_text:entity(Type, Id)],
             [", has waited ", holt_problem_text:duration(Now - Since)],
@@ -111,17 +112,23 @@ late({Work, Type}, {Since, Id}, Now, Causes) ->
 
 -spec causes(holt_oldest:group(), Failing :: [holt_oldest:head()], [handler()]) -> text().
 causes({_Work, Type} = Group, Failing, Running) ->
-    Config = holt_entity_config:find(Type),
     Count = length([Its || {Its, _, _} <- Failing, Its =:= Group]),
-    case is_map(Config) andalso holt_store_outage:is_known(map_get(store, Config)) of
+    case has_failing_store(Type) of
         true ->
             "; the type's store is failing";
         false ->
             [
                 [["; failing, and listed as stuck: ", integer_to_list(Count)] || Count > 0],
-                turns(Config),
+                turns(holt_entity_config:find(Type)),
                 longest([Handler || {_, {Its, _}, _} = Handler <- Running, Its =:= Type])
             ]
+    end.
+
+-spec has_failing_store(module()) -> boolean().
+has_failing_store(Type) ->
+    case holt_entity_config:find(Type) of
+        #{store := Store} -> holt_store_outage:is_known(Store);
+        {invalid, _} -> false
     end.
 
 -spec longest([handler()]) -> text().

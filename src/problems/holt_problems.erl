@@ -47,6 +47,7 @@
     after_ms := non_neg_integer(),
     since => integer(),
     crowd => term(),
+    is_explained => boolean(),
     metadata => logger:metadata()
 }.
 

@@ -9,6 +9,9 @@
 %%
 %% The quiet time is 0 at first, and grows each time the problem returns soon.  So one that comes
 %% and goes for an hour takes a few lines of the log.
+%%
+%% A finding that another problem explains stays pending, and gets time to pass when its cause has
+%% ended.  One that was open before stays open.
 -module(holt_problem_ledger).
 
 -export([new/0, step/3, open/1]).
@@ -17,13 +20,19 @@
 
 -define(QUIET, {15000, 2, 60000}).
 -define(FORGET_MS, 60000).
+-define(RECOVERY_MS, 15000).
 %% Of a crowd, so many problems are logged in that time.  The others wait for their lines.
 -define(CROWD_MAX, 5).
 
 %% `since' is the Unix time of the look, unless an earlier one is known.  Problems of which there
 %% may be any number have a `crowd'.
 -type finding() :: #{
-    key := term(), since := integer(), after_ms := non_neg_integer(), crowd => term(), _ => _
+    key := term(),
+    since := integer(),
+    after_ms := non_neg_integer(),
+    crowd => term(),
+    is_explained => boolean(),
+    _ => _
 }.
 -type line() :: {began, finding()} | {ended, finding(), LastedMs :: non_neg_integer()}.
 -type time() :: {MonotonicMs :: integer(), UnixMs :: integer()}.
@@ -76,6 +85,8 @@ found(Finding, _Now, {ok, #problem{finding = #{since := Since}} = Problem}) ->
 
 -spec log(#problem{}, NowMs :: integer(), Logged) -> {{[line()], #problem{}}, Logged} when
     Logged :: [{term(), integer()}].
+log(#problem{state = pending, finding = #{is_explained := true}} = Problem, Now, Logged) ->
+    {{[], Problem#problem{found_at = Now + ?RECOVERY_MS}}, Logged};
 log(#problem{state = pending, finding = #{after_ms := Ms}} = Problem, Now, Logged) when
     Now - Problem#problem.found_at >= Ms
 ->

@@ -18,6 +18,15 @@ crowd_waits_for_its_lines_test() ->
     Crowd = fun(_) -> [(finding(N, 0))#{crowd => type} || N <- lists:seq(1, 8)] end,
     ?assertEqual([10, 16], [length(run(Crowd, Seconds)) || Seconds <- [59, 61]]).
 
+explained_finding_is_a_problem_only_if_it_outlasts_its_cause_test() ->
+    Find = fun(S) -> [(finding(a, 2000))#{is_explained => S =< 100}] end,
+    ?assertEqual([], run(Find, 116)),
+    ?assertMatch([{began, #{since := 1000}}, {ended, _, _}], run(Find, 117)).
+
+open_problem_stays_open_when_it_is_explained_test() ->
+    Find = fun(S) -> [(finding(a, 2000))#{is_explained => S > 10}] end,
+    ?assertMatch([{began, _}, {ended, _, 100000}], run(Find, 100)).
+
 each_beginning_has_one_end_test() ->
     [each_beginning_has_one_end(Seed) || Seed <- lists:seq(1, 30)].
 

@@ -21,6 +21,7 @@ all() ->
     [outage_has_two_lines, hung_handler_and_its_casts, backlog_of_alarms] ++
         holt_ct:extended([
             writes_that_fail_beside_good_checks,
+            late_work_is_part_of_an_outage,
             rejected_row_keeps_its_line,
             outage_outlasts_a_long_poll,
             wrong_database,
@@ -71,6 +72,19 @@ outage_has_two_lines(Config) ->
 
 fail_to_save(Node, Id) ->
     ?assertExit(_, call(Node, holt_entity, call, [?E, Id, {add, n}, ?WAIT_MS])).
+
+late_work_is_part_of_an_outage(Config) ->
+    Type = type(#{store => holt_ct_postgres:store(#{}), warn_after_ms => 1000}),
+    [A] = start(1, [holt_store_check_SUITE:pool(Config), Type]),
+    ?assertEqual([1], add(A, [1])),
+    ok = call(A, holt_ct_postgres, read_only, [true]),
+    ok = call(A, holt_entity, cast, [?E, 1, {add, n}]),
+    await(fun() -> gauges(entity_cast_age_ms, A) > [6000] end),
+    await_problems([store_down], A),
+    ok = call(A, holt_ct_postgres, read_only, [false]),
+    await(fun() -> call(A, holt_entity, peek, [?E, 1]) =:= {ok, #{n => 2}} end),
+    await_problems([], A),
+    ?assertEqual([], lines(A, " late")).
 
 writes_that_fail_beside_good_checks(Config) ->
     [A] = start(1, with_database(Config, holt_store)),
