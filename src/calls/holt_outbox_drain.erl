@@ -9,6 +9,8 @@
 %% another one can take the casts.
 -define(STEP_MS, 5000).
 -define(LAST_MS, 20000).
+%% What a stopping node waits for each further instance, once one has used up its step.
+-define(BRIEF_MS, 250).
 
 %% @doc Waits until the casts to an instance, or to a kind of target, are delivered, as long as they
 %% make progress.
@@ -16,7 +18,23 @@
 await(Scope, last) ->
     await(Scope, holt_backlog:progress(Scope), last_deadline());
 await(Scope, not_last) ->
-    await(Scope, holt_backlog:progress(Scope), holt_deadline:new(?STEP_MS)).
+    ok = await(Scope, holt_backlog:progress(Scope), holt_deadline:new(not_last_ms())),
+    case {holt_backlog:progress(Scope), init:get_status()} of
+        {Progress, {stopping, _}} when Progress =/= empty ->
+            holt_node_facts:put({?MODULE, has_waited}, true);
+        _EmptyOrRunning ->
+            ok
+    end.
+
+%% All queues are served during any wait, so a full one has counted for the later instances too.
+%% An outage would otherwise cost a step for each of them, and the node would be killed before it
+%% passes its casts on.
+-spec not_last_ms() -> pos_integer().
+not_last_ms() ->
+    case holt_node_facts:get({?MODULE, has_waited}) of
+        true -> ?BRIEF_MS;
+        none -> ?STEP_MS
+    end.
 
 -spec await(atom(), Before :: non_neg_integer() | empty, holt_deadline:deadline()) -> ok.
 await(Scope, Before, Deadline) ->

@@ -117,6 +117,31 @@ defmodule Holt.DeliveryTest do
 
   @tag :own_nodes
   @tag :extended
+  test "a stopping node gives only one type its full wait for casts", %{a: a, b: b, book: book} do
+    for node <- [a, b], do: :ok = Test.call(node, Lab.Boot, :start, [@types])
+    await_types([a, b])
+
+    entities =
+      for {type, request} <- [{Journal, :list}, {Total, :get}] do
+        Test.call(b, type, :call, [1, request])
+        Lab.await(fn -> Test.call(a, type, :whereis, [1]) != nil end)
+        entity = Test.call(b, type, :whereis, [1])
+        :ok = Test.call(b, :sys, :suspend, [entity])
+        entity
+      end
+
+    :ok = Test.call(a, Journal, :cast, [1, {:add, 1}])
+    :ok = Test.call(a, Total, :cast, [1, :add])
+    Test.call(a, Delivery, :note_results, [{:holt_outbox_drain, :not_last_ms, 0}, book])
+    :ok = Test.shutdown(a)
+    assert results(book) == [5000, 250]
+
+    for entity <- entities, do: :ok = Test.call(b, :sys, :resume, [entity])
+    Lab.await(fn -> list(b, 1) == [1] and Test.call(b, Total, :call, [1, :get]) == 1 end)
+  end
+
+  @tag :own_nodes
+  @tag :extended
   test "the last node delivers casts that need a type which stops earlier", %{a: a, book: book} do
     :ok = Test.call(a, Lab.Boot, :start, [@types])
     request = {:apply, Lab, :note, [book, Total, :call, [1, :get]]}
@@ -267,7 +292,10 @@ defmodule Holt.DeliveryTest do
 
   defp start_types(nodes) do
     for node <- nodes, type <- @types, do: Test.call(node, Delivery, :start_child, [type])
+    await_types(nodes)
+  end
 
+  defp await_types(nodes) do
     for node <- nodes,
         {type, _} <- @types,
         do: :ok = Test.call(node, type, :await_ready, [[members: length(nodes), timeout: 60_000]])

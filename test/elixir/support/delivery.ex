@@ -160,6 +160,22 @@ defmodule Lab.Delivery do
     pid
   end
 
+  @doc "Sends each result of a function to a book, also while the node stops."
+  def note_results({module, _, _} = function, book) do
+    Code.ensure_loaded!(module)
+    1 = :erlang.trace_pattern(function, [{:_, [], [{:return_trace}]}], [:local])
+    :erlang.trace(:all, true, [:call, tracer: spawn(fn -> forward_results(book) end)])
+  end
+
+  defp forward_results(book) do
+    receive do
+      {:trace, _, :return_from, _, result} -> send(book, {:result, result})
+      _call -> :ok
+    end
+
+    forward_results(book)
+  end
+
   def is_asleep(pid), do: :ets.select(:holt_wait, [{{:_, pid}, [], [true]}]) != []
 
   def state_bytes(pid), do: :erlang.external_size(:sys.get_state(pid))
