@@ -49,27 +49,43 @@ change_end(struct nif_call *call, size_t size, int rv, uint64_t seq)
   return answer;
 }
 
+/* Begin a call that writes the value argv[2] to the record argv[1], and take
+ * the lock. False: *answer is what the function, called name, returns. */
+static bool
+write_begin(struct nif_call *call, ErlNifEnv *env, int argc,
+            const ERL_NIF_TERM argv[], const char *name, nif_fn fn,
+            ErlNifBinary *value, ERL_NIF_TERM *answer)
+{
+  if (enif_inspect_binary(env, argv[2], value) == 0) {
+    *answer = enif_make_badarg(env);
+    return false;
+  }
+  if (nif_too_heavy(value->size)) {
+    *answer = nif_go_dirty(env, name, fn, argc, argv);
+    return false;
+  }
+  if (!nif_call_begin(call, env, NIF_CHILDREN, argc, argv, name, fn, answer)) {
+    return false;
+  }
+  if (!nif_lock_for_write(env, call->instance)) {
+    *answer = nif_call_closed(call);
+    return false;
+  }
+  return true;
+}
+
 /* child_run(Name, Id, ValueBin, IsNew) ->
  *     {ok, Seq} | {error, exists | not_found | {too_large, Bytes, Max}} |
  *     {invalid, Reason}. */
 ERL_NIF_TERM
 nif_child_run(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
-  ErlNifBinary value;
-  if (enif_inspect_binary(env, argv[2], &value) == 0) {
-    return enif_make_badarg(env);
-  }
-  if (nif_too_heavy(value.size)) {
-    return nif_go_dirty(env, "child_run", nif_child_run, argc, argv);
-  }
   struct nif_call call;
+  ErlNifBinary value;
   ERL_NIF_TERM answer;
-  if (!nif_call_begin(&call, env, NIF_CHILDREN, argc, argv, "child_run",
-                      nif_child_run, &answer)) {
+  if (!write_begin(&call, env, argc, argv, "child_run", nif_child_run, &value,
+                   &answer)) {
     return answer;
-  }
-  if (!nif_lock_for_write(env, call.instance)) {
-    return nif_call_closed(&call);
   }
   const struct holt_time now = nif_now(env);
   uint64_t seq = 0;
@@ -155,23 +171,16 @@ nif_child_give(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 ERL_NIF_TERM
 nif_child_pass(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
-  ErlNifBinary value;
   ErlNifUInt64 to;
-  if (enif_inspect_binary(env, argv[2], &value) == 0 ||
-      enif_get_uint64(env, argv[3], &to) == 0) {
+  if (enif_get_uint64(env, argv[3], &to) == 0) {
     return enif_make_badarg(env);
   }
-  if (nif_too_heavy(value.size)) {
-    return nif_go_dirty(env, "child_pass", nif_child_pass, argc, argv);
-  }
   struct nif_call call;
+  ErlNifBinary value;
   ERL_NIF_TERM answer;
-  if (!nif_call_begin(&call, env, NIF_CHILDREN, argc, argv, "child_pass",
-                      nif_child_pass, &answer)) {
+  if (!write_begin(&call, env, argc, argv, "child_pass", nif_child_pass, &value,
+                   &answer)) {
     return answer;
-  }
-  if (!nif_lock_for_write(env, call.instance)) {
-    return nif_call_closed(&call);
   }
   struct holt_replica *const replica = call.instance->replica;
   const uint8_t *const id = holt_key_bytes(&call.key);
