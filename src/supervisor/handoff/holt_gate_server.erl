@@ -30,7 +30,8 @@
     | {open | exited, pid()}.
 %% A node that has yet to acknowledge, or a process below whose gate is closing.
 -type awaited() :: node() | pid().
--type closing() :: #{pid() => reference()}.
+%% The answers to a batch, unless callers have to be waited for.
+-type closing() :: [{done, pid(), reference()}].
 -type peer_state() :: idle | silent | {asked, Timer :: reference()}.
 
 %% The closed gate of a local process.
@@ -232,31 +233,40 @@ finish(How, Pid, #data{closed = Closed} = Data) ->
 %% A node closes and opens only the gates of its own processes.
 -spec receive_items(node(), [item() | term()], #data{}) -> #data{}.
 receive_items(Node, Items, Data) ->
-    receive_items(Node, Items, #{}, Data).
+    receive_items(Node, Items, holt_deadline:new(?SWEEP_MS), [], Data).
 
--spec receive_items(node(), [item() | term()], closing(), #data{}) -> #data{}.
-receive_items(Node, [{close, Pid, Ref} | Rest], Closing, Data) when
+%% The items of a batch share the deadline of their marks.
+-spec receive_items(node(), [item() | term()], holt_deadline:deadline(), closing(), #data{}) ->
+    #data{}.
+receive_items(Node, [{moving, Pid, Moving} | Rest], Until, Closing, Data) when
+    is_pid(Pid), node(Pid) =:= Node
+->
+    ok = holt_marks:note_move(Pid, Moving, Until),
+    receive_items(Node, Rest, Until, Closing, Data);
+receive_items(Node, [{close, Pid, Ref} | Rest], Until, Closing, Data) when
     is_pid(Pid), node(Pid) =:= Node
 ->
     true = ets:insert(?GATES, {Pid, {closed, Ref}}),
-    receive_items(Node, Rest, Closing#{Pid => Ref}, Data);
-receive_items(Node, [Item | Rest], Closing, Data) ->
-    receive_items(Node, Rest, Closing, apply_item(Item, Node, Data));
-receive_items(_Node, [], Closing, Data) when Closing =:= #{} ->
+    receive_items(Node, Rest, Until, [{done, Pid, Ref} | Closing], Data);
+receive_items(Node, [{exited, Pid} | Rest], Until, Closing, Data) when
+    is_pid(Pid), node(Pid) =:= Node
+->
+    true = ets:insert(?GATES, {Pid, Until}),
+    receive_items(Node, Rest, Until, Closing, Data);
+receive_items(Node, [{done, Pid, Ref} | Rest], Until, Closing, Data) ->
+    receive_items(Node, Rest, Until, Closing, arrive(Node, Pid, Ref, Data));
+receive_items(Node, [Item | Rest], Until, Closing, Data) ->
+    receive_items(Node, Rest, Until, Closing, apply_item(Item, Node, Data));
+receive_items(_Node, [], _Until, [], Data) ->
     Data;
-receive_items(Node, [], Closing, Data) ->
+receive_items(Node, [], _Until, Closing, Data) ->
     await_callers(Node, Closing, Data).
 
 -spec apply_item(item() | term(), node(), #data{}) -> #data{}.
-apply_item({done, Pid, Ref}, Node, Data) ->
-    arrive(Node, Pid, Ref, Data);
 apply_item({waiting, Pid, Ref}, _Node, #data{closed = Closed} = Data) when
     (map_get(Pid, Closed))#gate.ref =:= Ref
 ->
     (map_get(Pid, Closed))#gate.keeper ! {Ref, calls_open},
-    Data;
-apply_item({moving, Pid, Moving}, Node, Data) when is_pid(Pid), node(Pid) =:= Node ->
-    ok = holt_marks:note_move(Pid, Moving),
     Data;
 apply_item({linked, Pid, Linked}, _Node, Data) when is_pid(Pid), length(Linked) >= 0 ->
     %% A chain of links may lead on to other nodes.  They get the news ahead of this node's `done'.
@@ -267,27 +277,32 @@ apply_item({open, Pid}, Node, Data) when is_pid(Pid), node(Pid) =:= Node ->
     true = ets:delete(?GATES, Pid),
     ok = holt_wait:wake(holt_gate, Pid),
     Data;
-apply_item({exited, Pid}, Node, Data) when is_pid(Pid), node(Pid) =:= Node ->
-    true = expire(Pid),
-    Data;
 apply_item(_Item, _Node, Data) ->
     Data.
-
--spec expire(pid()) -> true.
-expire(Pid) ->
-    ets:insert(?GATES, {Pid, holt_deadline:new(?SWEEP_MS)}).
 
 %% The callers are searched once for a whole batch.  If that has also opened a gate again, its node
 %% ignores the answer.
 -spec await_callers(node(), closing(), #data{}) -> #data{}.
-await_callers(Node, Closing, Data) ->
-    Inside = [{Caller, Pid} || {Caller, Pid, _} <- callers(), is_map_key(Pid, Closing)],
-    #data{awaited = Awaited} = Awaiting = lists:foldl(fun await/2, Data, Inside),
+await_callers(Node, Closing, Before) ->
+    #data{awaited = Awaited} = Data = lists:foldl(fun await/2, Before, inside(callers(), Closing)),
+    post(Node, [seen | answers(Closing, Awaited)], Data).
+
+-spec inside(Callers :: [tuple()], closing()) -> [{Caller :: pid(), Process :: pid()}].
+inside([], _Closing) ->
+    [];
+inside(Callers, Closing) ->
+    Pids = maps:from_keys([Pid || {done, Pid, _} <- Closing], []),
+    [{Caller, Pid} || {Caller, Pid, _} <- Callers, is_map_key(Pid, Pids)].
+
+-spec answers(closing(), Awaited :: #{pid() => map()}) -> [item()].
+answers(Closing, Awaited) when Awaited =:= #{} ->
+    Closing;
+answers(Closing, Awaited) ->
     Answer = fun
-        ({Pid, Ref}) when is_map_key(Pid, Awaited) -> {waiting, Pid, Ref};
-        ({Pid, Ref}) -> {done, Pid, Ref}
+        ({done, Pid, Ref}) when is_map_key(Pid, Awaited) -> {waiting, Pid, Ref};
+        (Done) -> Done
     end,
-    post(Node, [seen | lists:map(Answer, maps:to_list(Closing))], Awaiting).
+    lists:map(Answer, Closing).
 
 %% An empty table may have many buckets.
 -spec callers() -> [{Caller :: pid(), Process :: pid(), IsAwaited :: boolean()}].
@@ -387,7 +402,7 @@ forget(Node, #data{peers = Peers} = Data) ->
     true = exit(Sender, kill),
     true = ets:delete(?GATES, Node),
     Its = [Pid || [Pid] <- ets:match(?GATES, {'$1', {closed, '_'}}), node(Pid) =:= Node],
-    lists:foreach(fun expire/1, Its),
+    true = ets:insert(?GATES, [{Pid, holt_deadline:new(?SWEEP_MS)} || Pid <- Its]),
     excuse(Node, Data#data{peers = Others}).
 
 %% What is posted goes out together, after the messages that have already arrived.

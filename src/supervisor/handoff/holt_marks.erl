@@ -8,7 +8,7 @@
 -export([note_loss/3, has_lost/2, has_lost_any/1, note_loser/2, is_loser/1]).
 -export([note_link/2, linked_to/1, note_registrations/2, registrations/1]).
 -export([note_abandoned/1, is_abandoned/1, note_hang/1, has_hung/1]).
--export([moving/3, note_move/2, above/1, moved_child/1, moved_holder/2]).
+-export([moving/3, note_move/3, above/1, moved_child/1, moved_holder/2]).
 
 -export_type([moving/0]).
 
@@ -131,7 +131,7 @@ note_link(Pid, Moving) ->
 linked_to(Pid) ->
     lists:append(find({linked, Pid})).
 
-%% @doc Describes a local child for {@link note_move/2}, and returns the named processes below it.
+%% @doc Describes a local child for {@link note_move/3}, and returns the named processes below it.
 %% In a names instance the record holds the name, so other nodes need not know the child's names.
 -spec moving(holt_children:config(), Id :: term(), Tree :: [pid(), ...]) ->
     {moving(), Below :: [pid()]}.
@@ -155,15 +155,14 @@ supervisor_hashes(#{name := Sup}, Id, Pid) ->
     [name_hash(Sup, {Pid, holt_nif:child_origin(Sup, Id)})].
 
 %% @doc Notes that a process of any node is about to move.  The description may come from a peer.
--spec note_move(pid(), moving() | term()) -> ok.
-note_move(Pid, {child, Id, Hashes}) when length(Hashes) >= 0 ->
-    Deadline = holt_deadline:new(?LIFETIME_MS),
+-spec note_move(pid(), moving() | term(), holt_deadline:deadline()) -> ok.
+note_move(Pid, {child, Id, Hashes}, Deadline) when length(Hashes) >= 0 ->
     insert([{{child, Pid}, Deadline, Id} | [{{holder, Hash}, Deadline, Pid} || Hash <- Hashes]]);
-note_move(Pid, {below, Child}) when is_pid(Child) ->
+note_move(Pid, {below, Child}, _Deadline) when is_pid(Child) ->
     %% The description of a named process lists no names.  The local replicas still show them.
     _ = [mark({holder, name_hash(Of, Key)}, Child) || {Of, Key} <- holt_lineage:names(Pid)],
     mark({below, Pid}, Child);
-note_move(_Pid, _None) ->
+note_move(_Pid, _None, _Deadline) ->
     ok.
 
 %% @doc Returns the child process above this one, if a move of that has begun.
