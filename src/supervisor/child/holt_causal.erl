@@ -132,8 +132,10 @@ versions_of([Name | Rest], Versions) ->
 %% @doc Returns the versions that this node has yet to reach.  They come from a peer: malformed
 %% entries are left out, and so are instances that do not run here.
 -spec pending(versions() | term()) -> versions().
-pending(Versions) when map_size(Versions) > 0 -> maps:filter(fun is_pending/2, Versions);
-pending(_NoneOrMalformed) -> #{}.
+pending(Versions) when map_size(Versions) > 0 ->
+    maps:from_list([{Actor, Of} || {Actor, Of} <- maps:to_list(Versions), is_pending(Actor, Of)]);
+pending(_NoneOrMalformed) ->
+    #{}.
 
 -spec is_pending(term(), term()) -> boolean().
 is_pending(Actor, {Name, Node, Seq}) when is_atom(Name) ->
@@ -271,7 +273,8 @@ catch_up(Maps, Lost, Returned) ->
 %% their removal.  The replica processes would remove them a moment later.
 -spec release_names(pid()) -> ok.
 release_names(Pid) when node(Pid) =:= node() ->
-    lists:foreach(fun(Name) -> release_names(Name, Pid) end, holt_child_instances:list(naming));
+    _ = [reap(Name, Pid, ?REAPS_MAX) || Name <- holt_child_instances:list(naming)],
+    ok;
 release_names(_Remote) ->
     ok.
 

@@ -280,9 +280,8 @@ insert(Name, {Id, Keeper, _, _} = Row) ->
             false
     end.
 
--spec unindex(Name :: atom(), Keeper :: pid()) -> ok.
-unindex(Name, Keeper) ->
-    #{keepers := Keepers, reads := Reads} = holt_children:config(Name),
+-spec unindex(config(), Keeper :: pid()) -> ok.
+unindex(#{keepers := Keepers, reads := Reads}, Keeper) ->
     _ = ?OR_ELSE(ets:delete(Keepers, Keeper) andalso ets:delete(Reads, Keeper), false),
     ok.
 
@@ -314,19 +313,18 @@ has(Name, Id) ->
 
 -spec leave(Name :: atom(), Id :: term()) -> ok.
 leave(Name, Id) ->
-    leave(Name, Id, self()).
+    remove(holt_children:config(Name), Id, self()).
 
 %% Another keeper may have the child by now, of this instance or the next.
--spec leave(Name :: atom(), Id :: term(), Keeper :: pid()) -> ok.
-leave(Name, Id, Keeper) ->
-    #{table := Table, pids := Pids} = holt_children:config(Name),
-    case rows(Name, Id) of
+-spec remove(config(), Id :: term(), Keeper :: pid()) -> ok.
+remove(#{table := Table, pids := Pids} = Config, Id, Keeper) ->
+    case ?OR_ELSE(ets:lookup(Table, Id), []) of
         [{_, Keeper, _, Latest} = Row] ->
             _ = ?OR_ELSE(ets:delete(Pids, Latest) andalso ets:delete_object(Table, Row), false),
             %% hurry/3 may have changed the row in between.
-            leave(Name, Id, Keeper);
+            remove(Config, Id, Keeper);
         _ ->
-            unindex(Name, Keeper)
+            unindex(Config, Keeper)
     end.
 
 %%--------------------------------------------------------------------
@@ -390,7 +388,7 @@ expire(Name, Id, Keeper) ->
             true = ets:delete_object(table(Name), hd(Rows)),
             IsEvicted = rows(Name, Id) =:= [],
             case IsEvicted of
-                true -> ok = unindex(Name, Keeper);
+                true -> ok = unindex(holt_children:config(Name), Keeper);
                 false -> ok
             end,
             Callers = [From || {?STARTING, {_, _, {_, _} = From}} <- Entries, IsEvicted],
@@ -448,7 +446,7 @@ bury_child(Name, Id, Keeper) ->
         [{_, Keeper, Child, _}] when is_pid(Child) -> true = await_end(Child, ?ORPHAN_MS);
         _ -> true
     end,
-    ok = leave(Name, Id, Keeper),
+    ok = remove(holt_children:config(Name), Id, Keeper),
     holt_children:notify(Name, {gone, Id}).
 
 -spec await_end(pid(), timeout()) -> true.

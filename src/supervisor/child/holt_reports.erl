@@ -32,10 +32,12 @@
 %% @doc Reports a step in a child's life.  `Notes' are those of its keeper, and its `pid'.
 -spec child(Name :: atom(), Id :: term(), What :: term(), Notes :: map()) -> ok.
 child(Name, Id, What, Notes) ->
-    _ = [
-        emit(Name, [holt, child | Event], Measurements, Metadata#{id => Id})
-     || {Event, Measurements, Metadata} <- events(What, Notes)
-    ],
+    case event(What, Notes) of
+        {Event, Measurements, Metadata} ->
+            ok = emit(Name, [holt, child | Event], Measurements, Metadata#{id => Id});
+        none ->
+            ok
+    end,
     #{debug := IsDebug, quarantine_ms := Ms} = holt_children:config(Name),
     case line(What, Ms) of
         {otp, Error, Reason} ->
@@ -111,26 +113,26 @@ line({bad_strategy, Why}, _) ->
 line(_What, _) ->
     none.
 
--spec events(What :: term(), Notes :: map()) -> [{[atom()], map(), map()}].
-events({exited, Reason}, _) ->
-    [{[crash], #{count => 1}, #{reason => Reason}}];
-events(quarantined, _) ->
-    [{[quarantine], #{count => 1}, #{}}];
-events(ended, _) ->
-    [{[stop], #{count => 1}, #{}}];
-events({moves, To}, _) ->
-    [{[move, start], #{system_time => erlang:system_time()}, #{to => node_of(To)}}];
-events({called_off, Reason}, Notes) ->
-    [{[move, exception], since(Notes), #{kind => exit, reason => Reason}}];
-events({moved, To, Move}, Notes) ->
+-spec event(What :: term(), Notes :: map()) -> {[atom()], map(), map()} | none.
+event({exited, Reason}, _) ->
+    {[crash], #{count => 1}, #{reason => Reason}};
+event(quarantined, _) ->
+    {[quarantine], #{count => 1}, #{}};
+event(ended, _) ->
+    {[stop], #{count => 1}, #{}};
+event({moves, To}, _) ->
+    {[move, start], #{system_time => erlang:system_time()}, #{to => node_of(To)}};
+event({called_off, Reason}, Notes) ->
+    {[move, exception], since(Notes), #{kind => exit, reason => Reason}};
+event({moved, To, Move}, Notes) ->
     Bytes = byte_size(maps:get(state, Move, <<>>)),
-    [{[move, stop], (since(Notes))#{state_bytes => Bytes}, #{to => node_of(To)}}];
-events({Lost, Why}, _) when Lost =:= lost; Lost =:= stops; Lost =:= unmerged ->
-    [{[state_lost], #{count => 1}, #{reason => Why}}];
-events(rejected, _) ->
-    [{[state_lost], #{count => 1}, #{reason => crashed}}];
-events(_What, _) ->
-    [].
+    {[move, stop], (since(Notes))#{state_bytes => Bytes}, #{to => node_of(To)}};
+event({Lost, Why}, _) when Lost =:= lost; Lost =:= stops; Lost =:= unmerged ->
+    {[state_lost], #{count => 1}, #{reason => Why}};
+event(rejected, _) ->
+    {[state_lost], #{count => 1}, #{reason => crashed}};
+event(_What, _) ->
+    none.
 
 -spec since(#{began := integer(), _ => _}) -> #{duration := integer()}.
 since(#{began := Began}) -> #{duration => erlang:monotonic_time() - Began}.

@@ -121,7 +121,7 @@ limit(#pace{aside = 0, window = Window}) ->
     Window;
 limit(#pace{aside = Aside, charged = Charged} = Pace) ->
     {Window, Credit} = capacity(Pace),
-    lists:min([max(Window, 3 * Aside), Credit - Charged, ?ASIDE_MAX - Aside]).
+    min(max(Window, 3 * Aside), min(Credit - Charged, ?ASIDE_MAX - Aside)).
 
 %% Returns the window and the credit.  Until a start has succeeded here, they follow the hint.
 -spec capacity(pace()) -> {Window :: pos_integer(), Credit :: pos_integer()}.

@@ -177,6 +177,8 @@ resolve(_Pid, _Packed, _Config) ->
 
 %% @doc Returns whether a process crashed on one of these messages.
 -spec caused(Reason :: term(), holt_children:config()) -> boolean().
+caused(Reason, _Config) when is_atom(Reason) ->
+    false;
 caused(Reason, #{handoff_tag := Tag}) ->
     holt_child:mentions(Reason, fun
         (Message) when tuple_size(Message) > 1, element(1, Message) =:= Tag ->

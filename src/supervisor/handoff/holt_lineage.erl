@@ -183,10 +183,14 @@ names(Pid) ->
     [
         {Registry, Key}
      || Registry <- holt_child_instances:list(naming),
-        [_ | _] = Keys <- [holt_nif:keys(Registry, Pid)],
-        Key <- lists:sublist(Keys, ?NAMES_MAX),
+        Key <- first_keys(holt_nif:keys(Registry, Pid)),
         holt_nif:whereis(Registry, Key) =:= Pid
     ].
+
+-spec first_keys([term()] | holt_nif:invalid()) -> [term()].
+first_keys(Keys) when length(Keys) =< ?NAMES_MAX -> Keys;
+first_keys([_ | _] = Keys) -> lists:sublist(Keys, ?NAMES_MAX);
+first_keys({invalid, _}) -> [].
 
 %%--------------------------------------------------------------------
 %% For keepers

@@ -8,7 +8,7 @@
 -module(holt_placement).
 
 -export([starts_here/3, may_wait/3, place/6, has_untried/4, can_decode/2]).
--export([takers/1, actor/2, give/3]).
+-export([takers/1, is_taker/2, actor/2, give/3]).
 %% For other nodes
 -export([can_decode/1]).
 
@@ -31,6 +31,7 @@
 %% The child that is being placed.
 -type job() :: #{
     name := atom(),
+    config := holt_children:config(),
     id := term(),
     child := holt_child:child(),
     need := holt_readiness:need(),
@@ -81,8 +82,17 @@ place(_Name, _Id, Why, _Record, _Move, Profile) ->
 
 -spec job(atom(), term(), holt_child:child(), holt_child:move(), holt_lifecycle:why()) -> job().
 job(Name, Id, Child, Move, Why) ->
-    Need = holt_readiness:need(holt_children:config(Name), Child),
-    #{name => Name, id => Id, child => Child, need => Need, move => Move, why => Why}.
+    Config = holt_children:config(Name),
+    Need = holt_readiness:need(Config, Child),
+    #{
+        name => Name,
+        config => Config,
+        id => Id,
+        child => Child,
+        need => Need,
+        move => Move,
+        why => Why
+    }.
 
 %% On the last member nothing could take the state, and in a rush there is no time to take turns.  A
 %% member that has chosen a target, or has begun to evacuate, had peers and may only be cut off.
@@ -201,7 +211,7 @@ here_if_allowed(#{name := Name, id := Id, child := Child}) ->
 return({Name, Node}, #{name := Name}) when Node =:= node() ->
     here;
 return(Home, #{name := Name, need := Need} = Job) ->
-    case lists:member(Home, takers(Name)) andalso holt_readiness:verdict(Name, Home, Need) of
+    case is_taker(Name, Home) andalso holt_readiness:verdict(Name, Home, Need) of
         ready -> once_confirmed(to(Home, [ready], Job), Job);
         unknown -> {checking, Home};
         _ -> here
@@ -267,28 +277,31 @@ to({_, Node} = Member, Accepted, #{need := Need}) ->
 
 %% Where a child belongs does not depend on this node's connections.  Where it can leave for does.
 -spec next(Unable :: [holt_nif:member()], job()) -> {ok, holt_nif:member()} | {error, term()}.
-next(Unable, #{name := Name, id := Id, child := Child, why := Why}) ->
-    Choose = fun(Skipped) -> next(Name, Id, Child, Skipped) end,
+next(Unable, #{name := Name, config := #{distribution := Distribution}, why := Why} = Job) ->
+    Choose =
+        case holt_distribution:is_module(Distribution) of
+            true -> fun(Skipped) -> by_strategy(Skipped, Job) end;
+            false -> fun(Skipped) -> by_share(Skipped, Job) end
+        end,
     case Why =:= balance orelse Why =:= start of
         true -> Choose(Unable);
         false -> holt_reach:for_move(Name, Choose, Unable)
     end.
 
--spec next(atom(), term(), holt_child:child(), Unable :: [holt_nif:member()]) ->
+-spec by_strategy(Unable :: [holt_nif:member()], job()) ->
     {ok, holt_nif:member()} | {error, term()}.
-next(Name, Id, Child, Unable) ->
+by_strategy(Unable, #{name := Name, id := Id, child := Child} = Job) ->
     case ask_strategy(Name, Id, fun() -> holt_distribution:choose(Name, Id, Child, Unable) end) of
-        built_in -> by_share(Name, Id, Child, Unable);
+        built_in -> by_share(Unable, Job);
         failed -> holt_distribution:in_line(Name, Id, Unable);
         Answer -> Answer
     end.
 
 %% An entity of release 0.4.0 or earlier has a record, which a snapshot may still hold.  It is no
 %% part of a member's share, as its next request activates it by hash.
--spec by_share(atom(), term(), holt_child:child(), Unable :: [holt_nif:member()]) ->
+-spec by_share(Unable :: [holt_nif:member()], job()) ->
     {ok, holt_nif:member()} | {error, no_node_available}.
-by_share(Name, Id, Child, Unable) ->
-    Config = holt_children:config(Name),
+by_share(Unable, #{name := Name, config := Config, id := Id, child := Child}) ->
     case {holt_child:is_entity(Child), holt_shares:choose(Config, Id) -- Unable} of
         {false, [Member]} -> {ok, Member};
         _ -> holt_distribution:in_line(Name, Id, Unable)
@@ -320,6 +333,13 @@ is_custom(Name) ->
 -spec takers(Name :: atom()) -> [holt_nif:member()].
 takers(Name) ->
     [Member || {Member, _, Weight, _} <- members(Name), Weight > 0].
+
+-spec is_taker(Name :: atom(), holt_nif:member() | here) -> boolean().
+is_taker(Name, Member) ->
+    case lists:keyfind(Member, 1, members(Name)) of
+        {_, _, Weight, _} -> Weight > 0;
+        false -> false
+    end.
 
 -spec members(Name :: atom()) -> [{holt_nif:member(), holt_nif:actor(), integer(), binary()}].
 members(Name) ->
