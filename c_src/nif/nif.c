@@ -96,7 +96,7 @@ static ErlNifFunc functions[] = {
   { "child_rank", 2, nif_child_rank, 0 },
   { "child_displaced", 2, nif_child_displaced, 0 },
   { "child_renew", 2, nif_child_renew, 0 },
-  { "child_pass", 4, nif_child_pass, 0 },
+  { "child_pass", 5, nif_child_pass, 0 },
   { "child_give", 3, nif_child_give, 0 },
   { "child_get", 2, nif_child_get, 0 },
   { "child_line", 3, nif_child_line, 0 },

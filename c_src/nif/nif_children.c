@@ -2,6 +2,7 @@
 #include "nif_children.h"
 
 #include <holt/children.h>
+#include <string.h>
 
 #include "nif_atoms.h"
 #include "nif_call.h"
@@ -165,7 +166,19 @@ nif_child_give(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return change_end(&call, 0, rv, seq);
 }
 
-/* child_pass(Name, Id, ValueBin, Actor | 0) -> as child_run().
+static bool
+is_here_with(const struct nif_call *call, const ErlNifBinary *value)
+{
+  struct holt_child child;
+  return holt_child_get(call->instance->replica, holt_key_bytes(&call->key),
+                        holt_key_size(&call->key), &child) &&
+         child.here && child.value_size == value->size &&
+         (value->size == 0 ||
+          memcmp(child.value, value->data, value->size) == 0);
+}
+
+/* child_pass(Name, Id, ValueBin, Actor | 0, ExpectedBin | any) ->
+ *     as child_run().
  *
  * Both changes are made under one lock, so they go out in one delta. */
 ERL_NIF_TERM
@@ -175,12 +188,20 @@ nif_child_pass(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   if (enif_get_uint64(env, argv[3], &to) == 0) {
     return enif_make_badarg(env);
   }
+  ErlNifBinary expected;
+  const bool compares = enif_inspect_binary(env, argv[4], &expected) != 0;
+  if (compares && nif_too_heavy(expected.size)) {
+    return nif_go_dirty(env, "child_pass", nif_child_pass, argc, argv);
+  }
   struct nif_call call;
   ErlNifBinary value;
   ERL_NIF_TERM answer;
   if (!write_begin(&call, env, argc, argv, "child_pass", nif_child_pass, &value,
                    &answer)) {
     return answer;
+  }
+  if (compares && !is_here_with(&call, &expected)) {
+    return change_end(&call, 0, HOLT_ERR_EXISTS, 0);
   }
   struct holt_replica *const replica = call.instance->replica;
   const uint8_t *const id = holt_key_bytes(&call.key);

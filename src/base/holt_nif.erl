@@ -71,7 +71,7 @@
     child_displaced/2,
     child_renew/2,
     child_give/3,
-    child_pass/4,
+    child_pass/5,
     child_may_move/2,
     child_origin/2,
     children_members/1,
@@ -631,9 +631,10 @@ child_is_unsettled(_Name, _Id) -> erlang:nif_error(not_loaded).
 child_give(_Name, _Id, _To) -> erlang:nif_error(not_loaded).
 
 %% @doc Does {@link child_run/4} for a known child and, if that succeeds, {@link child_give/3}.
--spec child_pass(Name :: atom(), Id :: term(), Value :: binary(), To :: actor() | 0) ->
+%% With an expected value it returns `exists' unless this member owns a record of that value.
+-spec child_pass(atom(), term(), Value :: binary(), actor() | 0, Expected :: binary() | any) ->
     {ok, seq()} | {error, exists | not_found} | too_large() | invalid().
-child_pass(_Name, _Id, _Value, _To) -> erlang:nif_error(not_loaded).
+child_pass(_Name, _Id, _Value, _To, _Expected) -> erlang:nif_error(not_loaded).
 
 %% @doc Is it ours, and so surely that we may give it away?
 -spec child_may_move(Name :: atom(), Id :: term()) -> boolean() | invalid().

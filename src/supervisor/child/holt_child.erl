@@ -14,7 +14,8 @@
 -export([new/2, parse/2, encode/2, decode/1, is_proper/1]).
 -export([is_entity/1, is_patient/1, to_spec/1]).
 -export([pack/1, unpack/1, is_packed/1, token/1, token/2]).
--export([read/2, write/5, pass/6, fold/3, seen/2, is_owner/3, is_presumed_dead/2]).
+-export([read/2, write/5, pass/6, pass_unchanged/5]).
+-export([fold/3, seen/2, is_owner/3, is_presumed_dead/2]).
 -export([move/1, moving/2, mentions/2]).
 -export([name_hash/2, names/1, with_names/2, has_same_names/2]).
 
@@ -458,6 +459,17 @@ write(Name, Id, State, Child, IsNew) ->
 pass(Name, Id, State, Child, Token, To) ->
     write(Name, Id, State, Child, Token, {pass, To}).
 
+%% @doc Does the same if this member's record still has this value, and replaces only the state in
+%% it.  After `error' nothing has changed, and {@link pass/6} may yet succeed.
+-spec pass_unchanged(atom(), term(), state(), Value :: binary(), To :: holt_nif:actor() | 0) ->
+    {ok, holt_nif:seq()} | error.
+pass_unchanged(Name, Id, State, Value, To) ->
+    Next = term_to_binary(setelement(1, fields(Value), State)),
+    case holt_value:is_portable(Next) andalso holt_nif:child_pass(Name, Id, Next, To, Value) of
+        {ok, Seq} -> {ok, Seq};
+        _ -> error
+    end.
+
 -spec write(atom(), Id :: term(), state(), child(), token(), how()) -> written().
 write(Name, Id, State, Child, Token, How) ->
     case run(Name, Id, State, Child, Token, How) of
@@ -474,7 +486,7 @@ run(Name, Id, State, Child, Token, How) ->
     Value = encode(State, with_token(Token, Child)),
     Written =
         case How of
-            {pass, To} -> holt_nif:child_pass(Name, Id, Value, To);
+            {pass, To} -> holt_nif:child_pass(Name, Id, Value, To, any);
             IsNew -> holt_nif:child_run(Name, Id, Value, IsNew)
         end,
     case Written of

@@ -14,7 +14,7 @@
 -module(holt_lanes).
 
 -export([new/0, add/4, admit/3, done/4, drop/2, left/2, wake/1, hint/3, weigh/3]).
--export([set_aside/2, expedite/2, has_queue/3]).
+-export([set_aside/2, expedite/2, has_queue/3, has_pending/2]).
 -export([tick/3, due/1, overdue/2, suspects/2, find/2, is_busy/2, counts/1, sizes/1]).
 
 -export_type([lanes/0, kind/0, key/0, lane/0, job/0, outcome/0, condition/0]).
@@ -132,6 +132,12 @@ left(Id, #lanes{parked = Parked} = Before) ->
         #{{offer, Id} := Job} -> add({offer, Id}, Job, now, All);
         #{} -> All
     end.
+
+%% @doc Returns whether a child has any of the jobs that {@link left/2} is about.
+-spec has_pending(Id :: term(), lanes()) -> boolean().
+has_pending(Id, #lanes{parked = Parked, delayed = Delayed}) ->
+    is_map_key({start, Id}, Delayed) orelse is_map_key({move, Id}, Delayed) orelse
+        is_map_key({conflict, Id}, Delayed) orelse is_map_key({offer, Id}, Parked).
 
 -spec mark_stale(#active{}) -> #active{}.
 mark_stale(#active{mark = none} = Running) -> Running#active{mark = stale};
@@ -278,7 +284,10 @@ follow_up(_Key, _Job, _Mark, _Outcome, _Now, All) ->
 -spec hint(lane(), holt_pace:hint(), lanes()) -> lanes().
 hint(Name, Hint, All) ->
     #lane{pace = Pace} = Lane = lane(Name, All),
-    store(Name, Lane#lane{pace = holt_pace:hint(Hint, Pace)}, All).
+    case holt_pace:hint(Hint, Pace) of
+        Pace -> All;
+        Hinted -> store(Name, Lane#lane{pace = Hinted}, All)
+    end.
 
 %% @doc Notes the size of a state that has arrived for an accepted offer.
 -spec weigh(Id :: term(), Bytes :: non_neg_integer(), lanes()) -> lanes().

@@ -7,7 +7,7 @@
 %% others wait for the verdict, so that at most one crashes on a message that it does not know.
 -module(holt_probe).
 
--export([profile/4, is_otp/1, flush/1, claim/3, release/2, learn/3]).
+-export([profile/4, is_otp/1, is_idle/1, flush/1, claim/3, release/2, learn/3]).
 
 -export_type([kind/0, verdict/0]).
 
@@ -54,6 +54,15 @@ profile(Name, Pid, Spec, Why) ->
 -spec is_otp(pid()) -> boolean().
 is_otp(Pid) ->
     element(2, inspect(Pid, true)).
+
+%% @doc Returns true only if a process has handled all its messages, so that it needs no barrier.
+-spec is_idle(pid()) -> boolean().
+is_idle(Pid) ->
+    Items = [message_queue_len, status, current_function],
+    case node(Pid) =:= node() andalso process_info(Pid, Items) of
+        [{_, 0}, {_, waiting}, {_, {gen_server, loop, _}}] -> true;
+        _ -> false
+    end.
 
 %% @doc Returns when those of these processes that answer system messages have handled the messages
 %% that they have now, or have exited.

@@ -12,7 +12,7 @@
 
 -import(holt_keeper_actions, [step/2, task_done/2, reply/2, note/3]).
 
--export([start/3, find_or_appoint/2, call/2, notify/2]).
+-export([start/3, find_or_appoint/2, appoint_offered/2, call/2, notify/2]).
 %% For spawn
 -export([init/3, loop/1]).
 %% For sys
@@ -48,6 +48,8 @@
     patience => holt_patience:patience(),
     %% The named processes below the child, while its gate is closed.
     below => [pid()],
+    %% The record when the target was chosen.
+    record => {holt_child:state(), Value :: binary()},
     offer => {holt_nif:member(), reference()},
     %% The kind of process that is asked to hand over.
     probe | asked => term(),
@@ -57,6 +59,8 @@
     candidate => holt_child:child(),
     %% A hash of the members when the child was moved on request, or refused to move.
     pinned => non_neg_integer(),
+    %% The record named this member as the target, and its arguments can be decoded here.
+    sent_here => true,
     %% The process that the record named when the child was taken over.
     former => pid(),
     %% Until the next start succeeds, another copy's names may make it return `ignore'.
@@ -109,6 +113,15 @@ find_or_appoint(Name, Id) ->
                 {true, {here, _, _, _, _, _, _}} -> appoint(Name, Id);
                 _ -> error
             end
+    end.
+
+%% @doc Does the same for a child that has just arrived.  The new keeper reads the record anyway,
+%% and exits if the child is no longer this member's.
+-spec appoint_offered(Name :: atom(), Id :: term()) -> {ok, Keeper :: pid()} | error.
+appoint_offered(Name, Id) ->
+    case holt_nif:children_quorate(Name) of
+        true -> appoint(Name, Id);
+        _ -> holt_keepers:find(Name, Id)
     end.
 
 %% The keeper of a first start may enter the same id at the same time.  Only one gets it.
@@ -248,6 +261,8 @@ request(Event, [], Data) when
     Event =:= requeue
 ->
     step(Event, Data);
+request(offered, [], Data) ->
+    holt_keeper_actions:start_offered(Data);
 request(abandon, [], #data{life = Life} = Data) ->
     Pid = holt_lifecycle:pid(Life),
     Spec = holt_keeper_record:spec(Data),

@@ -5,13 +5,13 @@
 
 -include("holt_keeper.hrl").
 
--export([step/2, task_done/2, timer_fired/1, reply/2, note/3]).
+-export([step/2, start_offered/1, task_done/2, timer_fired/1, reply/2, note/3]).
 %% For spawn
 -export([task/1]).
 
 %% The notes of a start or a move, which `cancel' removes.
 -define(TRANSIENT, [
-    timer, patience, task, offer, gate, below, barrier, probe, replacement, candidate, began
+    timer, patience, task, offer, gate, below, barrier, probe, replacement, candidate, began, record
 ]).
 
 %% A task returns an event, and the move with what it has added.
@@ -23,8 +23,29 @@ step(Event, #data{name = Name, life = Life} = Data) ->
     perform_all(Actions, holt_lifecycle:pid(Next), Data#data{life = Next}).
 
 -spec perform_all([holt_lifecycle:action()], pid() | none, #data{}) -> #data{}.
-perform_all([Action | Rest], Pid, Data) -> perform_all(Rest, Pid, perform(Action, Pid, Data));
-perform_all([], _Pid, Data) -> Data.
+perform_all([barrier], Pid, #data{notes = #{below := []} = Notes} = Data) ->
+    %% No action follows, so the event can.  The reply to an earlier barrier no longer counts.
+    case holt_probe:is_idle(Pid) of
+        true -> step(flushed, Data#data{notes = maps:remove(barrier, Notes)});
+        false -> perform(barrier, Pid, Data)
+    end;
+perform_all([Action | Rest], Pid, Data) ->
+    perform_all(Rest, Pid, perform(Action, Pid, Data));
+perform_all([], _Pid, Data) ->
+    Data.
+
+%% @doc Admits the start of a child whose offer this member has accepted, and is still ready for.
+-spec start_offered(#data{}) -> #data{}.
+start_offered(#data{name = Name, life = Life, notes = #{sent_here := true} = Notes} = Data) ->
+    Taken = Data#data{notes = maps:remove(sent_here, Notes)},
+    case holt_lifecycle:step({admitted, start, start}, Life, holt_children:config(Name)) of
+        {Placing, [{place, start}]} ->
+            step({placed, here, holt_lifecycle:unaware()}, Taken#data{life = Placing});
+        _Busy ->
+            step({admitted, start, start}, Taken)
+    end;
+start_offered(Data) ->
+    step({admitted, start, start}, Data).
 
 %% @doc Applies the event that a task has returned.
 -spec task_done(holt_lifecycle:event(), #data{}) -> #data{}.
@@ -143,8 +164,8 @@ perform(Action, Pid, Data) ->
 -spec place(holt_lifecycle:why(), pid() | none, #data{}) -> #data{}.
 place(Why, Pid, Data) ->
     case holt_keeper_record:place(Why, Pid, Data) of
-        {Placed, Move} -> task_done(Placed, Data#data{move = Move});
-        Place -> run(Place, Data)
+        {{Placed, Move}, Noted} -> task_done(Placed, Noted#data{move = Move});
+        {Place, Noted} -> run(Place, Noted)
     end.
 
 -spec effect(holt_lifecycle:action(), pid() | none, #data{}) -> term().
@@ -232,8 +253,7 @@ task(Task) ->
     {Event, Move} = Task(),
     exit({event, Event, Move}).
 
-%% The target keeps the slot of a child that it now owns until the record arrives.  If the child is
-%% to run here by now, the scheduler starts another keeper.
+%% The target keeps the slot of a child that it now owns until the record arrives.
 -spec leave([gen_server:from()], term(), holt_nif:member() | line | here, #data{}) -> no_return().
 leave(Waiters, Answer, Owner, #data{name = Name, id = Id, notes = Notes} = Data) ->
     Undone =
@@ -244,7 +264,22 @@ leave(Waiters, Answer, Owner, #data{name = Name, id = Id, notes = Notes} = Data)
     ok = undo_all(Undone, Data),
     ok = holt_keepers:leave(Name, Id),
     ok = reply(Waiters, Answer),
-    exit({shutdown, {left, Id}}).
+    exit({shutdown, {exit_kind(Owner), Id}}).
+
+%% After `review' the scheduler reads the record, and starts another keeper if the child is to run
+%% here.  A child that was given away can only come back with a task of the core.  The scheduler
+%% passes that on and then looks whether the keeper is still in the table, and the keeper has left
+%% the table before it looks for the task.  So one of the two sees the other.
+-spec exit_kind(Owner :: holt_nif:member() | line | here) -> left | review.
+exit_kind(here) ->
+    review;
+exit_kind({_, Node}) when Node =:= node() ->
+    review;
+exit_kind(_Elsewhere) ->
+    receive
+        {'$gen_cast', {review, run}} -> review
+    after 0 -> left
+    end.
 
 -spec reply([gen_server:from()], term()) -> ok.
 reply(Waiters, Answer) ->

@@ -14,6 +14,7 @@
 
 -type target() :: holt_nif:member() | line | here.
 -type token() :: holt_twins:token() | none.
+-type placed() :: {holt_lifecycle:event(), holt_child:move()}.
 -type changed() :: {ok, holt_nif:seq() | 0} | {error, not_found}.
 
 %% @doc Returns the state of a keeper for a child that has run before, or exits.
@@ -25,15 +26,15 @@ adopt(Name, Id) ->
             ok = announce_static(Name, Id, Child),
             #data{notes = Notes} = Data = adopt(Name, Id, Said, Child),
             Data#data{notes = Notes#{doubts_ignore => true}};
-        {true, _} ->
+        {true, {here, _, _}} ->
             _ = holt_nif:child_end(Name, Id),
             leave(Name, Id);
-        {false, _NotOurs} ->
+        _NotOurs ->
             leave(Name, Id)
     end.
 
 -spec adopt(Name :: atom(), Id :: term(), holt_child:state(), holt_child:child()) -> #data{}.
-adopt(Name, Id, Said, #{restart := Restart, shutdown := Shutdown}) ->
+adopt(Name, Id, Said, #{restart := Restart, shutdown := Shutdown} = Child) ->
     Life = holt_lifecycle:new(waiting, Restart, Shutdown, self()),
     Data = #data{name = Name, id = Id, life = Life},
     case {Said, holt_children:config(Name)} of
@@ -48,7 +49,14 @@ adopt(Name, Id, Said, #{restart := Restart, shutdown := Shutdown}) ->
             ok = holt_reports:failover(Name, Id, Former),
             Data#data{notes = #{former => Former}};
         _ ->
-            arrive(holt_child:move(Said), Data)
+            note_target(Child, arrive(holt_child:move(Said), Data))
+    end.
+
+-spec note_target(holt_child:child(), #data{}) -> #data{}.
+note_target(Child, #data{name = Name, move = Move, notes = Notes} = Data) ->
+    case maps:get(to, Move, line) =:= {Name, node()} andalso not holt_child:is_packed(Child) of
+        true -> Data#data{notes = Notes#{sent_here => true}};
+        false -> Data
     end.
 
 -spec arrive(holt_child:move(), #data{}) -> #data{}.
@@ -62,7 +70,7 @@ arrive(Move, Data) ->
 -spec leave(Name :: atom(), Id :: term()) -> no_return().
 leave(Name, Id) ->
     ok = holt_keepers:leave(Name, Id),
-    exit({shutdown, {left, Id}}).
+    exit({shutdown, {review, Id}}).
 
 %% @doc Tells {@link holt_static} that this member now has a static child.
 -spec announce_static(Name :: atom(), Id :: term(), holt_child:child()) -> ok.
@@ -207,10 +215,25 @@ note_conflict(#data{name = Name, id = Id} = Data) ->
     end.
 
 %% @doc Chooses a member, or returns a task that does so if that may take time.
--spec place(holt_lifecycle:why(), pid() | none, #data{}) -> Placed | fun(() -> Placed) when
-    Placed :: {holt_lifecycle:event(), holt_child:move()}.
-place(Why, Pid, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
-    Record = holt_child:read(Name, Id),
+-spec place(holt_lifecycle:why(), pid() | none, #data{}) ->
+    {placed() | fun(() -> placed()), #data{}}.
+place(Why, none, #data{notes = #{sent_here := _} = Notes} = Data) ->
+    place(Why, none, Data#data{notes = maps:remove(sent_here, Notes)});
+place(Why, none, #data{name = Name, id = Id} = Data) ->
+    {place(Why, none, holt_child:read(Name, Id), Data), Data};
+place(Why, Pid, #data{name = Name, id = Id, notes = Notes} = Data) ->
+    case holt_nif:child_get(Name, Id) of
+        {Owner, Value, _, _, _, _, _} ->
+            {Said, Child} = holt_child:decode(Value),
+            Noted = Data#data{notes = Notes#{record => {Said, Value}}},
+            {place(Why, Pid, {Owner, Said, Child}, Data), Noted};
+        _ ->
+            {place(Why, Pid, none, Data), Data}
+    end.
+
+-spec place(holt_lifecycle:why(), pid() | none, Record :: tuple() | none, #data{}) ->
+    placed() | fun(() -> placed()).
+place(Why, Pid, Record, #data{name = Name, id = Id, move = Move, notes = Notes} = Data) ->
     Specs =
         case Record of
             {_, _, Spec} -> [Spec];
@@ -287,10 +310,10 @@ change_groups(Change, Pid, #data{name = Name, id = Id} = Data) ->
 %% another keeper to place.  If another copy has won, that copy gets the state.  Also returns where
 %% the child has gone, which is `here' unless this call has given it away.
 -spec depart(target(), State :: binary() | none, #data{}) -> {changed(), target()}.
-depart(Chosen, State, #data{name = Name, id = Id, notes = Notes} = Data) ->
+depart(Chosen, State, #data{name = Name, notes = Notes} = Data) ->
     Move = holt_keeper_history:next_move(State, Data),
     To =
-        case Chosen =:= line orelse lists:member(Chosen, holt_placement:takers(Name)) of
+        case Chosen =:= line orelse holt_placement:is_taker(Name, Chosen) of
             true -> Chosen;
             false -> here
         end,
@@ -298,6 +321,31 @@ depart(Chosen, State, #data{name = Name, id = Id, notes = Notes} = Data) ->
         #{began := _} -> ok = report({moved, To, Move}, none, Data);
         #{} -> ok
     end,
+    case give_as_placed(To, Move, Data) of
+        {ok, _Seq} = Given -> {Given, To};
+        error -> give_current(To, Move, Data)
+    end.
+
+%% Most records stay as they were when the target was chosen.  A state is left to give_current/3,
+%% because it has to be sent before the write, and only if the child is still this member's.
+-spec give_as_placed(target(), holt_child:move(), #data{}) -> {ok, holt_nif:seq()} | error.
+give_as_placed(To, Move, #data{notes = #{record := {Said, Value}} = Notes} = Data) when
+    To =/= here,
+    is_pid(Said),
+    not (is_map_key(state, Move) orelse is_map_key(held, Move)),
+    not (is_map_key(replacement, Notes) orelse is_map_key(dismissed, Notes))
+->
+    #data{name = Name, id = Id} = Data,
+    State = moving(To, (maps:remove(failed, Move))#{versions => versions(Move, Data)}),
+    case holt_keepers:has(Name, Id) of
+        true -> holt_child:pass_unchanged(Name, Id, State, Value, holt_placement:actor(Name, To));
+        false -> error
+    end;
+give_as_placed(_To, _Move, _Data) ->
+    error.
+
+-spec give_current(target(), holt_child:move(), #data{}) -> {changed(), target()}.
+give_current(To, Move, #data{name = Name, id = Id} = Data) ->
     case holt_keepers:has(Name, Id) andalso holt_nif:child_get(Name, Id) of
         {here, Value, _, _, _, _, _} -> give(To, Value, Move, Data);
         {_Elsewhere, _, _, _, _, _, _} -> merge(Move, Data);
@@ -343,8 +391,8 @@ give_unchanged(To, #data{name = Name, id = Id}) ->
 
 -spec write_move(target(), holt_child:child(), token(), holt_child:move(), #data{}) ->
     holt_child:written().
-write_move(To, Child, Token, Move, #data{name = Name, id = Id, notes = Notes} = Data) ->
-    Versions = maps:merge(inherited(Move, Notes), holt_causal:versions(Name)),
+write_move(To, Child, Token, Move, #data{name = Name, id = Id} = Data) ->
+    Versions = versions(Move, Data),
     Sent = holt_transfer:send(Name, Id, To, Child, maps:remove(failed, Move)),
     case pass(To, Child, Token, Sent#{versions => Versions}, Data) of
         {error, {too_large, _, _}} ->
@@ -370,6 +418,10 @@ pass(To, Child, Token, Move, #data{name = Name, id = Id}) ->
 -spec moving(target(), holt_child:move()) -> holt_child:state().
 moving(here, Move) -> holt_child:moving(line, Move);
 moving(To, Move) -> holt_child:moving(To, Move).
+
+-spec versions(holt_child:move(), #data{}) -> holt_causal:versions().
+versions(Move, #data{name = Name, notes = Notes}) ->
+    maps:merge(inherited(Move, Notes), holt_causal:versions(Name)).
 
 -spec inherited(holt_child:move(), holt_keeper:notes()) -> holt_causal:versions().
 inherited(#{versions := #{} = Versions}, #{arrived_ms := At}) ->

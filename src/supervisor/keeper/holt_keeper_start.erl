@@ -95,7 +95,7 @@ refuse(Name, Id, From, Child, Refused) ->
             Answer = keep(answer(Refused, IsEvicted), Id, Child, holt_children:config(Name)),
             ok = holt_keepers:leave(Name, Id),
             gen_server:reply(From, Answer),
-            exit({shutdown, {left, Id}});
+            exit({shutdown, {review, Id}});
         false ->
             %% The start has been given up, and the caller has had its answer.
             exit(shutdown)

@@ -7,7 +7,7 @@
 %% owner says so, or exits for any reason.
 -module(holt_jobs).
 
--export([new/1, add/4, look/2, left/2, handle/2, admit/3, tick/1, notify_movers/2]).
+-export([new/1, add/4, look/2, left/2, given/2, handle/2, admit/3, tick/1, notify_movers/2]).
 -export([may_admit/2, has/2, is_busy/2, counts/1, sizes/1, due/1]).
 
 -export_type([jobs/0, mode/0]).
@@ -104,12 +104,21 @@ interrupt_relaxed_move(_Key, _Jobs) ->
 %% @doc Sees to it that a child runs here, if it is to.  If it was offered, it has now arrived.
 -spec look(Id :: term(), jobs()) -> jobs().
 look(Id, #jobs{name = Name} = Jobs) ->
+    case review(Name, Id) of
+        true -> release(Id, Jobs);
+        false -> arrive(Id, Jobs)
+    end.
+
+%% Has the child's keeper compare itself with the record, and returns whether there is one.  A
+%% keeper that is still in the table afterwards finds the message, even if it is about to exit.
+-spec review(Name :: atom(), Id :: term()) -> boolean().
+review(Name, Id) ->
     case holt_keepers:find(Name, Id) of
         {ok, Keeper} ->
             ok = holt_keeper:notify(Keeper, {review, run}),
-            release(Id, Jobs);
+            holt_keepers:find(Name, Id) =:= {ok, Keeper} orelse review(Name, Id);
         error ->
-            arrive(Id, Jobs)
+            false
     end.
 
 %% A child that was offered has been running, so it starts in the lane of its offer.
@@ -119,7 +128,8 @@ arrive(Id, #jobs{lanes = Lanes, hung = Hung} = Jobs) ->
         none ->
             add({start, Id}, start, now, Jobs);
         {active, {{Function, _}, _, _}} when not is_map_key(Id, Hung) ->
-            queue({start, Id}, {{start, Function}, start, start}, now, release(Id, Jobs));
+            Job = {{start, Function}, start, {offered, Function}},
+            queue({start, Id}, Job, now, release(Id, Jobs));
         _ ->
             add({start, Id}, start, now, release(Id, Jobs))
     end.
@@ -127,12 +137,18 @@ arrive(Id, #jobs{lanes = Lanes, hung = Hung} = Jobs) ->
 %% @doc Notes that a keeper has exited.  The child may still, or again, have to run here.
 -spec left(Id :: term(), jobs()) -> jobs().
 left(Id, #jobs{name = Name, lanes = Lanes} = Jobs) ->
-    case holt_keepers:find(Name, Id) of
-        {ok, Keeper} ->
-            ok = holt_keeper:notify(Keeper, {review, run}),
-            Jobs;
-        error ->
-            add({start, Id}, start, now, Jobs#jobs{lanes = holt_lanes:left(Id, Lanes)})
+    case review(Name, Id) of
+        true -> Jobs;
+        false -> add({start, Id}, start, now, Jobs#jobs{lanes = holt_lanes:left(Id, Lanes)})
+    end.
+
+%% @doc Notes that a keeper has given its child away and exited.  If the child comes back, that
+%% leads to {@link look/2}.
+-spec given(Id :: term(), jobs()) -> jobs().
+given(Id, #jobs{lanes = Lanes} = Jobs) ->
+    case holt_lanes:has_pending(Id, Lanes) of
+        true -> left(Id, Jobs);
+        false -> Jobs
     end.
 
 %% @doc Handles a message about a job, and ignores any other.
@@ -262,14 +278,25 @@ begin_job({merge, Held} = Key, PauseMs, _Mode, #jobs{name = Name} = Jobs) ->
     Options = [{monitor, [{tag, {slot, Key}}]}],
     Owner = spawn_opt(holt_merge, run, [Name, Held, PauseMs], Options),
     Jobs#jobs{owners = (Jobs#jobs.owners)#{Key => Owner}};
+begin_job({start, Id} = Key, {offered, Function}, none, #jobs{name = Name} = Before) ->
+    %% The source has placed the child.  That holds while this member is ready for it.
+    Need = holt_readiness:function_need(holt_children:config(Name), Function),
+    case own_verdict(Need, Before) of
+        {ready, Jobs} -> admit_keeper(Key, holt_keeper:appoint_offered(Name, Id), offered, Jobs);
+        {_NotReady, Jobs} -> begin_job(Key, start, none, Jobs)
+    end;
+begin_job({start, _} = Key, {offered, _Function}, Mode, Jobs) ->
+    begin_job(Key, start, Mode, Jobs);
 begin_job({Kind, Id} = Key, Asked, Mode, #jobs{name = Name} = Jobs) ->
-    case keeper(Kind, Name, Id, Mode) of
-        {ok, Keeper} ->
-            ok = holt_keeper:notify(Keeper, {admitted, Kind, why(Kind, Asked, Mode, Name)}),
-            own(Key, Keeper, Jobs);
-        error ->
-            done(Key, ok, Jobs)
-    end.
+    Admitted = {admitted, Kind, why(Kind, Asked, Mode, Name)},
+    admit_keeper(Key, keeper(Kind, Name, Id, Mode), Admitted, Jobs).
+
+-spec admit_keeper(holt_lanes:key(), {ok, Keeper :: pid()} | error, term(), jobs()) -> jobs().
+admit_keeper(Key, {ok, Keeper}, Message, Jobs) ->
+    ok = holt_keeper:notify(Keeper, Message),
+    own(Key, Keeper, Jobs);
+admit_keeper(Key, error, _Message, Jobs) ->
+    done(Key, ok, Jobs).
 
 -spec keeper(holt_lanes:kind(), Name :: atom(), Id :: term(), mode()) -> {ok, pid()} | error.
 keeper(_Kind, _Name, _Id, abandon) -> error;
@@ -343,13 +370,7 @@ queue_offer(Id, {{Function, _}, Terms, _} = Offer, #jobs{name = Name, lanes = La
 %% Sends the source a refusal if this member cannot start the child.
 -spec judge(offer(), jobs()) -> {able | refused, jobs()}.
 judge({Need, Terms, {Source, _, _} = From}, #jobs{name = Name} = Before) ->
-    Now = holt_deadline:now_ms(),
-    Verdict =
-        case Before of
-            #jobs{verdict = {Need, Now, Known}} -> Known;
-            #jobs{} -> verdict(Name, Need)
-        end,
-    Jobs = Before#jobs{verdict = {Need, Now, Verdict}},
+    {Verdict, Jobs} = own_verdict(Need, Before),
     case lists:member(Verdict, Terms) of
         true ->
             {able, Jobs};
@@ -357,6 +378,16 @@ judge({Need, Terms, {Source, _, _} = From}, #jobs{name = Name} = Before) ->
             ok = post(holt_children:at(Source), {refused, {Name, node()}, Need, Verdict, From}),
             {refused, Jobs}
     end.
+
+-spec own_verdict(holt_readiness:need(), jobs()) -> {holt_readiness:verdict(), jobs()}.
+own_verdict(Need, #jobs{name = Name} = Jobs) ->
+    Now = holt_deadline:now_ms(),
+    Verdict =
+        case Jobs of
+            #jobs{verdict = {Need, Now, Known}} -> Known;
+            #jobs{} -> verdict(Name, Need)
+        end,
+    {Verdict, Jobs#jobs{verdict = {Need, Now, Verdict}}}.
 
 -spec verdict(Name :: atom(), holt_readiness:need()) -> holt_readiness:verdict().
 verdict(Name, Need) ->

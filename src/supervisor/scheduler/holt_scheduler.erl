@@ -263,6 +263,8 @@ handle({timeout, Ref, Which}, #data{timers = Timers} = Data) ->
         _Replaced -> Data
     end;
 handle({'EXIT', _Keeper, {shutdown, {left, Id}}}, #data{jobs = Jobs} = Data) ->
+    Data#data{jobs = holt_jobs:given(Id, Jobs)};
+handle({'EXIT', _Keeper, {shutdown, {review, Id}}}, #data{jobs = Jobs} = Data) ->
     Data#data{jobs = holt_jobs:left(Id, Jobs)};
 handle({'EXIT', Keeper, Reason}, #data{name = Name} = Data) when Reason =/= shutdown ->
     ok = holt_keepers:bury(Name, Keeper, fun() -> ok end),
@@ -413,9 +415,10 @@ perform({stop, Id}, Name, Jobs) ->
     end;
 perform({move, Id}, Name, Jobs) ->
     Moving = holt_jobs:add({move, Id}, balance, now, Jobs),
-    case holt_keepers:find(Name, Id) of
-        {ok, _} -> Moving;
-        error -> holt_jobs:look(Id, Moving)
+    %% A keeper without a process may be about to exit, and this task may be of the child's return.
+    case holt_keepers:process(Name, Id) of
+        [_] -> Moving;
+        [] -> holt_jobs:look(Id, Moving)
     end.
 
 -spec note_quorum(#data{}) -> #data{}.

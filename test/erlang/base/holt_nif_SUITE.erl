@@ -155,7 +155,7 @@ wrong_keys_are_told(Config) ->
             holt_nif:admission(nobody, 1),
             holt_nif:admit(nobody, 1, 1, 0),
             holt_nif:child_give(nobody, id, 0),
-            holt_nif:child_pass(nobody, id, <<>>, 0),
+            holt_nif:child_pass(nobody, id, <<>>, 0, any),
             holt_nif:child_get(nobody, id),
             holt_nif:child_origin(nobody, id),
             holt_nif:child_line(nobody, id, 1),
