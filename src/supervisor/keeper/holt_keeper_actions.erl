@@ -271,15 +271,13 @@ leave(Waiters, Answer, Owner, #data{name = Name, id = Id, notes = Notes} = Data)
 %% passes that on and then looks whether the keeper is still in the table, and the keeper has left
 %% the table before it looks for the task.  So one of the two sees the other.
 -spec exit_kind(Owner :: holt_nif:member() | line | here) -> left | review.
-exit_kind(here) ->
-    review;
-exit_kind({_, Node}) when Node =:= node() ->
-    review;
-exit_kind(_Elsewhere) ->
+exit_kind({_, Node}) when Node =/= node() ->
     receive
         {'$gen_cast', {review, run}} -> review
     after 0 -> left
-    end.
+    end;
+exit_kind(_PerhapsThisMember) ->
+    review.
 
 -spec reply([gen_server:from()], term()) -> ok.
 reply(Waiters, Answer) ->
