@@ -241,7 +241,10 @@ readiness(Node) ->
     call(Node, holt_cluster, readiness, []).
 
 leases(Config) ->
-    Sql = <<"SELECT count(*) FROM holt_store WHERE lease_until > clock_timestamp()">>,
+    Sql = <<
+        "SELECT count(*) FROM holt_store"
+        " WHERE kind = '$holt_pollers' AND lease_until > clock_timestamp()"
+    >>,
     {ok, [[Count]]} = holt_ct_postgres:sql(proplists:get_value(db, Config), Sql),
     Count.
 

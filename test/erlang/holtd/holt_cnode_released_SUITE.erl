@@ -28,22 +28,24 @@ end_per_suite(_Config) -> ok.
 
 %% One has the old library linked in.  The other has only been compiled with the old header.
 old_programs(Config) ->
-    #{nodes := Nodes} = start_cluster([]),
-    Registry = holt_registry:child_spec(#{name => programs, members => auto}),
-    [{ok, _} = call(Node, supervisor, start_child, [holt_test_app, Registry]) || Node <- Nodes],
+    Nodes = start_with_registry(),
     Path = holt_ct_program:socket_path(),
     Daemon = holt_ct_program:start_daemon(Config, Path, Nodes, ["--instance", "programs"]),
-    [
-        use_released_functions(holt_ct_program:start(old(Name, Config), Path), Name, Nodes)
-     || Name <- ["static", "dynamic"]
-    ],
+    Run = fun(Name) ->
+        C = holt_ct_program:start(old(Name, Config), Path),
+        {ok, _, _} = run(C, connect),
+        ?assertMatch({badarg, _, _}, run(C, register, ?E, {program, Name})),
+        use_released_functions(C, Name, Nodes)
+    end,
+    lists:foreach(Run, ["static", "dynamic"]),
     holt_daemon:stop(Daemon),
     holt_test:stop().
 
 an_old_daemon(Config) ->
-    #{nodes := Nodes} = start_cluster([]),
+    Nodes = start_with_registry(),
     Path = holt_ct_program:socket_path(),
-    Args = ["--socket", Path | [lists:concat(["--peer=", Node]) || Node <- Nodes]],
+    Peers = [lists:concat(["--peer=", Node]) || Node <- Nodes],
+    Args = ["--socket", Path, "--instance", "programs" | Peers],
     Wrap = "shift; exec '" ++ old("priv/holtd", Config) ++ "' \"$@\"",
     Name = holt_ct_daemon:daemon_name(),
     Daemon = holt_ct_daemon:start_daemon(Name, Config, Args, #{wrap => Wrap}),
@@ -110,7 +112,6 @@ use_released_functions(C, Id, [A | _]) ->
     {ok, Pid, _} = run(C, connect),
     {ok, _, _} = run(C, cast, ?E, Id, {add, n}),
     ?assertMatch({ok, 2, _}, run(C, call, ?E, Id, {add, n})),
-    ?assertMatch({badarg, _, _}, run(C, register, ?E, {program, Id})),
     {ok, _, _} = run(C, register, programs, Id),
     ?assertMatch({ok, Pid, _}, run(C, whereis, programs, Id)),
     {ok, _, _} = run(C, join, ?E, room),
@@ -122,6 +123,12 @@ use_released_functions(C, Id, [A | _]) ->
     ?assertMatch({ok, {down, _, _}, Monitor}, run(C, next)),
     {ok, _, _} = run(C, unregister, programs, Id),
     holt_ct_program:stop(C).
+
+start_with_registry() ->
+    #{nodes := Nodes} = start_cluster([]),
+    Registry = holt_registry:child_spec(#{name => programs, members => auto}),
+    [{ok, _} = call(Node, supervisor, start_child, [holt_test_app, Registry]) || Node <- Nodes],
+    Nodes.
 
 start_cluster(Args) ->
     #{nodes := Nodes} =
