@@ -7,7 +7,7 @@
 %% owner says so, or exits for any reason.
 -module(holt_jobs).
 
--export([new/1, add/4, look/2, left/2, given/2, handle/2, admit/3, tick/1, notify_movers/2]).
+-export([new/1, add/4, look/2, exited/2, left/2, handle/2, admit/3, tick/1, notify_movers/2]).
 -export([may_admit/2, has/2, is_busy/2, counts/1, sizes/1, due/1]).
 
 -export_type([jobs/0, mode/0]).
@@ -135,8 +135,8 @@ arrive(Id, #jobs{lanes = Lanes, hung = Hung} = Jobs) ->
     end.
 
 %% @doc Notes that a keeper has exited.  The child may still, or again, have to run here.
--spec left(Id :: term(), jobs()) -> jobs().
-left(Id, #jobs{name = Name, lanes = Lanes} = Jobs) ->
+-spec exited(Id :: term(), jobs()) -> jobs().
+exited(Id, #jobs{name = Name, lanes = Lanes} = Jobs) ->
     case review(Name, Id) of
         true -> Jobs;
         false -> add({start, Id}, start, now, Jobs#jobs{lanes = holt_lanes:left(Id, Lanes)})
@@ -144,10 +144,10 @@ left(Id, #jobs{name = Name, lanes = Lanes} = Jobs) ->
 
 %% @doc Notes that a keeper has given its child away and exited.  If the child comes back, that
 %% leads to {@link look/2}.
--spec given(Id :: term(), jobs()) -> jobs().
-given(Id, #jobs{lanes = Lanes} = Jobs) ->
+-spec left(Id :: term(), jobs()) -> jobs().
+left(Id, #jobs{lanes = Lanes} = Jobs) ->
     case holt_lanes:has_pending(Id, Lanes) of
-        true -> left(Id, Jobs);
+        true -> exited(Id, Jobs);
         false -> Jobs
     end.
 

@@ -263,9 +263,9 @@ handle({timeout, Ref, Which}, #data{timers = Timers} = Data) ->
         _Replaced -> Data
     end;
 handle({'EXIT', _Keeper, {shutdown, {left, Id}}}, #data{jobs = Jobs} = Data) ->
-    Data#data{jobs = holt_jobs:given(Id, Jobs)};
-handle({'EXIT', _Keeper, {shutdown, {review, Id}}}, #data{jobs = Jobs} = Data) ->
     Data#data{jobs = holt_jobs:left(Id, Jobs)};
+handle({'EXIT', _Keeper, {shutdown, {review, Id}}}, #data{jobs = Jobs} = Data) ->
+    Data#data{jobs = holt_jobs:exited(Id, Jobs)};
 handle({'EXIT', Keeper, Reason}, #data{name = Name} = Data) when Reason =/= shutdown ->
     ok = holt_keepers:bury(Name, Keeper, fun() -> ok end),
     Data;
@@ -278,7 +278,7 @@ handle({gone, Id}, #data{name = Name, jobs = Jobs} = Data) ->
             _ = holt_nif:children_attend(Name),
             ok
     end,
-    take(handle(wake, Data#data{jobs = holt_jobs:left(Id, Jobs)}));
+    take(handle(wake, Data#data{jobs = holt_jobs:exited(Id, Jobs)}));
 handle({refused, Member, Need, Verdict, {_, Keeper, Ref}}, #data{name = Name} = Data) ->
     ok = holt_readiness:refused(Name, Member, Need, Verdict),
     Keeper ! {Ref, refused},
