@@ -1,28 +1,25 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Starts the process of an entity for a request.  Runs in the caller, which chooses a member
-%% and spawns the process there.  The member may refuse ({@link holt_entity_gate}).
+%% and spawns the process there.  The member may refuse ({@link holt_entity_gate}), and
+%% {@link holt_entity_refusals} decides what follows.
 -module(holt_entity_activation).
 
 -export([new/0, for_call/0]).
--export([here/5, on_this_node/2, await_name/3, elsewhere/3, older_members/3, child/2]).
+-export([here/5, await_name/3, elsewhere/3, for_other_node/2, older_members/3, child/2]).
 
 -export_type([attempts/0, result/0, failure/0]).
 
 -type failure() :: {error, Reason :: term()} | {exit, timeout} | {invalid, holt_error:cause()}.
 
 -define(ASK_MS, 2000).
-%% The members' views of each other agree within this time, except in a partial netsplit.
--define(AGREE_MS, 1000).
+-define(ASK_AGAIN_MS, 10).
 %% The interval at which the caller looks whether the member has fallen silent.
 -define(SILENT_MS, 500).
 -define(NAME_MS, 1000).
 
 -record(attempts, {
-    %% Until then the caller waits for the views to agree.  Afterwards it goes by its own, and
-    %% passes over the members that have refused.
-    patient_until = none :: holt_deadline:deadline() | none,
-    refusers = [] :: [holt_nif:member()],
+    refusals = holt_entity_refusals:new() :: holt_entity_refusals:refusals(),
     is_for_call = false :: boolean()
 }).
 
@@ -71,31 +68,33 @@ await_peers(Sup, Deadline) ->
 
 -spec activate(config(), term(), [holt_nif:member()], attempts(), holt_deadline:deadline()) ->
     result().
-activate(Config, Id, Avoided, #attempts{patient_until = Until} = Attempts, Deadline) ->
-    IsPatient = Until =:= none orelse holt_deadline:left(Until) > 0,
-    Skipped = Avoided ++ [Member || not IsPatient, Member <- Attempts#attempts.refusers],
+activate(Config, Id, Avoided, #attempts{refusals = Refusals} = Attempts, Deadline) ->
+    View = holt_entity_gate:view_id(Config),
+    Plan = holt_entity_refusals:plan(View, Refusals),
+    Skipped = skipped(Plan, Avoided),
     case choose(Config, Id, Skipped, Deadline) of
         {ok, Member} ->
-            Check = check(IsPatient, Config, Skipped),
-            answered(start(Member, Config, Id, Check, Attempts, Deadline), Member, Attempts);
+            Answer = start(Member, Config, Id, check(Plan, Config, Skipped), Attempts, Deadline),
+            answered(Answer, Member, View, Attempts);
         {error, no_node_available} when Skipped =/= Avoided ->
-            {refused, Attempts#attempts{refusers = []}};
+            {refused, Attempts#attempts{refusals = holt_entity_refusals:new()}};
         {error, no_quorum} ->
             {error, no_node_available};
         Failure ->
             Failure
     end.
 
--spec answered(answer(), holt_nif:member(), attempts()) -> result().
-answered(Refusal, Member, #attempts{patient_until = none} = Attempts) when
+-spec skipped(holt_entity_refusals:plan(), Avoided :: [holt_nif:member()]) -> [holt_nif:member()].
+skipped(in_line, Avoided) -> Avoided;
+skipped({overrule, Closed}, Avoided) -> Avoided ++ Closed.
+
+-spec answered(answer(), holt_nif:member(), View :: term(), attempts()) -> result().
+answered(Refusal, Member, View, #attempts{refusals = Earlier} = Attempts) when
     Refusal =:= closed; Refusal =:= pending; Refusal =:= not_first
 ->
-    answered(Refusal, Member, Attempts#attempts{patient_until = holt_deadline:new(?AGREE_MS)});
-answered(closed, Member, #attempts{refusers = Refusers} = Attempts) ->
-    {refused, Attempts#attempts{refusers = lists:usort([Member | Refusers])}};
-answered(Refusal, _Member, Attempts) when Refusal =:= pending; Refusal =:= not_first ->
-    {refused, Attempts};
-answered(Result, _Member, _Attempts) ->
+    Refusals = holt_entity_refusals:add(Refusal, Member, View, holt_deadline:now_ms(), Earlier),
+    {refused, Attempts#attempts{refusals = Refusals}};
+answered(Result, _Member, _View, _Attempts) ->
     Result.
 
 %% `local' has no second choice of its own.
@@ -131,10 +130,10 @@ child(Type, Id) ->
     }.
 
 %% The choice has passed over the members that seem to have frozen.
--spec check(IsPatient :: boolean(), config(), [holt_nif:member()]) -> holt_entity_gate:check().
-check(true, #{placement := hash, supervisor := Sup}, Skipped) ->
+-spec check(holt_entity_refusals:plan(), config(), [holt_nif:member()]) -> holt_entity_gate:check().
+check(in_line, #{placement := hash, supervisor := Sup}, Skipped) ->
     {first, Skipped ++ [{Sup, Node} || Node <- holt_heartbeat:suspects()]};
-check(_IsPatient, _Config, _Skipped) ->
+check(_Plan, _Config, _Skipped) ->
     any.
 
 -spec start(holt_nif:member(), config(), term(), holt_entity_gate:check(), attempts(), integer()) ->
@@ -216,20 +215,6 @@ reachable({ok, {Pid, _Actor, _Seq}} = Answer) ->
 reachable(Refusal) ->
     Refusal.
 
-%% @doc Activates an entity for a caller that has chosen this node.  After `not_ready' that caller
-%% tries another.
--spec on_this_node(module(), Id :: term()) -> {ok, pid()} | {error, not_ready}.
-on_this_node(Type, Id) ->
-    Deadline = holt_deadline:new(?ASK_MS),
-    Try = fun() ->
-        case spawn_on(node(), Type, Id, any, none, Deadline) of
-            {ok, {Pid, _Actor, _Seq}} -> {ok, Pid};
-            pending -> again;
-            _ClosedOrLate -> {error, not_ready}
-        end
-    end,
-    holt_deadline:poll(Try, Deadline, {error, not_ready}).
-
 %% @doc Waits until this node shows the name of an entity that has answered, so that the caller
 %% finds it with `whereis'.  The name has usually overtaken the answer.
 -spec await_name(module(), holt_entity_gate:holder(), holt_deadline:deadline()) -> ok.
@@ -251,7 +236,7 @@ elsewhere(Type, Id, Deadline) ->
         {_, error} -> {invalid, no_instance}
     end.
 
-%% The call ends in on_this_node/2, on the member that it chooses.
+%% The call ends in for_other_node/2, on the member that it chooses.
 -spec ask(node(), module(), Id :: term(), non_neg_integer()) -> {ok, pid()} | again | failure().
 ask(Node, Type, Id, Ms) ->
     Arguments = [Type, Id, holt_entity_server, start_link, [Type, Id], Ms],
@@ -262,6 +247,44 @@ ask(Node, Type, Id, Ms) ->
             ok = holt_elsewhere:forget(Type, Node),
             again
     end.
+
+%% @doc Activates an entity for a node without the type, whose request has been placed on this
+%% member.  After `not_ready' that request goes to another.
+%%
+%% This member need not be the first in line, or may no longer be when its gate opens.  So with
+%% placement by hash it chooses again, as any caller does.
+-spec for_other_node(module(), Id :: term()) -> {ok, pid()} | {error, not_ready}.
+for_other_node(Type, Id) ->
+    Deadline = holt_deadline:new(?ASK_MS),
+    case holt_entity_config:find(Type) of
+        #{placement := hash} = Config -> in_line(Config, Id, new(), Deadline);
+        _OtherPlacement -> on_this_node(Type, Id, Deadline)
+    end.
+
+-spec in_line(config(), Id :: term(), attempts(), holt_deadline:deadline()) ->
+    {ok, pid()} | {error, not_ready}.
+in_line(Config, Id, Attempts, Deadline) ->
+    case holt_deadline:left(Deadline) > 0 andalso activate(Config, Id, [], Attempts, Deadline) of
+        {ok, {Pid, _Actor, _Seq}} ->
+            {ok, Pid};
+        {refused, Next} ->
+            ok = timer:sleep(?ASK_AGAIN_MS),
+            in_line(Config, Id, Next, Deadline);
+        _LateOrFailed ->
+            {error, not_ready}
+    end.
+
+-spec on_this_node(module(), Id :: term(), holt_deadline:deadline()) ->
+    {ok, pid()} | {error, not_ready}.
+on_this_node(Type, Id, Deadline) ->
+    Try = fun() ->
+        case spawn_on(node(), Type, Id, any, none, Deadline) of
+            {ok, {Pid, _Actor, _Seq}} -> {ok, Pid};
+            pending -> again;
+            _ClosedOrLate -> {error, not_ready}
+        end
+    end,
+    holt_deadline:poll(Try, Deadline, {error, not_ready}).
 
 %% @doc Returns the members that cannot load a state of this version.  One that does not answer
 %% counts as older.

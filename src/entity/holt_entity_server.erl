@@ -170,7 +170,7 @@ refuse(Parent, Answer) ->
 %% without the type does that.
 -spec start(module(), Id :: term()) -> {ok, pid()} | {error, not_ready}.
 start(Name, Id) ->
-    holt_entity_activation:on_this_node(Name, Id).
+    holt_entity_activation:for_other_node(Name, Id).
 
 %% @doc The start function of that child, which has to exist for a member to be chosen.  It runs
 %% only for a record from release 0.4.0 that a `holtd' has kept, and leaves that entity passive.

@@ -37,6 +37,7 @@
     holt_entity_preload,
     holt_entity_protocol,
     holt_entity_receipts,
+    holt_entity_refusals,
     holt_entity_result,
     holt_entity_retry,
     holt_entity_row,

@@ -27,9 +27,13 @@
 -type gate() ::
     {holt_entity_hosting:gate(), Host :: pid(), Leader :: pid(), holt_entity_witness:signatures()}.
 
+%% @doc Creates the table.  The peers see this member before its host has started, and must not pass
+%% over it meanwhile.  A call-only node has no host.
 -spec new_table(config()) -> ok.
 new_table(#{host := Table}) ->
     Table = ets:new(Table, [named_table, public, {read_concurrency, true}]),
+    Pending = {gate, pending, self(), group_leader(), none},
+    _ = holt_options:is_hosting() andalso ets:insert(Table, Pending),
     ok.
 
 %% @doc Sets the gate of the calling host.

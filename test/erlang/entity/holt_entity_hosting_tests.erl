@@ -2,12 +2,16 @@
 %% @doc A seeded simulation of three hosts.  Weights and names travel on separate channels, each in
 %% order and with any delay.  Nodes lose and regain the database, are drained and weighed, and one
 %% may be killed.  A synchronization or a warm-up may fail.
+%%
+%% In a run with callers, each node has one that may overrule the members.  Weights then arrive
+%% within a tick, and names and synchronizations still take any time.
 -module(holt_entity_hosting_tests).
 
 -include_lib("eunit/include/eunit.hrl").
 
 -define(NODES, [a, b, c]).
 -define(SEEDS, 400).
+-define(CALLER_SEEDS, 200).
 -define(STEPS, 800).
 
 -record(node, {
@@ -25,7 +29,8 @@
     %% The number, the lost nodes, and what is still awaited of each peer.
     sync = none,
     is_warming_up = false,
-    caught_up = []
+    caught_up = [],
+    refusals = holt_entity_refusals:new()
 }).
 
 no_seed_breaks_a_rule_test_() ->
@@ -40,6 +45,32 @@ entities_start_twice_without_the_synchronization_test() ->
         (Effect) -> Effect
     end,
     ?assertError({started_twice, _}, [play(Seed, Skip) || Seed <- lists:seq(1, ?SEEDS)]).
+
+no_caller_starts_a_second_copy_test_() ->
+    {timeout, 120, fun() ->
+        Starts = [play_callers(Seed, holt_entity_refusals) || Seed <- lists:seq(1, ?CALLER_SEEDS)],
+        ?assert(lists:sum(Starts) > 5 * ?CALLER_SEEDS)
+    end}.
+
+entities_start_twice_if_any_old_refusal_counts_test_() ->
+    Play = fun() -> [play_callers(Seed, hasty) || Seed <- lists:seq(1, ?CALLER_SEEDS)] end,
+    {timeout, 120, ?_assertError({started_twice, _}, Play())}.
+
+caller_overrules_members_that_keep_refusing_test() ->
+    Plan = fun(Answers) ->
+        Add = fun({Refusal, Member, View, Ms}, Earlier) ->
+            holt_entity_refusals:add(Refusal, Member, View, Ms, Earlier)
+        end,
+        holt_entity_refusals:plan(view, lists:foldl(Add, holt_entity_refusals:new(), Answers))
+    end,
+    [First, Last] = [{closed, a, view, Ms} || Ms <- [0, 1000]],
+    ?assertEqual({overrule, [a]}, Plan([First, Last])),
+    ?assertEqual({overrule, [a, b]}, Plan([First, Last, {closed, b, view, 1001}])),
+    ?assertEqual({overrule, []}, Plan([{not_first, a, view, Ms} || Ms <- [0, 1000]])),
+    ?assertEqual(in_line, Plan([First, {closed, a, view, 999}])),
+    ?assertEqual(in_line, Plan([First, {pending, a, view, 500}, Last])),
+    ?assertEqual(in_line, Plan([{closed, a, earlier, 0}, Last])),
+    ?assertEqual(in_line, Plan([{closed, a, earlier, Ms} || Ms <- [0, 1000]])).
 
 only_a_peer_that_has_changed_is_awaited_test() ->
     Able = #{weight => 1, status => able},
@@ -84,6 +115,35 @@ play(Seed, Fault) ->
     Played = lists:foldl(Step, new(Fault), lists:seq(1, ?STEPS)),
     ok = check_at_rest(Seed, settle(Played)),
     lists:sum([length((node_of(Name, Played))#node.claims) || Name <- names(Played)]).
+
+play_callers(Seed, Callers) ->
+    rand:seed(exsss, Seed),
+    Step = fun(_, World) -> act_timely(pick(caller_actions()), pick(names(World)), World) end,
+    First = (new(fun(Effect) -> Effect end))#{callers => Callers},
+    Played = lists:foldl(Step, First, lists:seq(1, ?STEPS)),
+    lists:sum([length((node_of(Name, Played))#node.claims) || Name <- names(Played)]).
+
+caller_actions() ->
+    case rand:uniform(40) of
+        1 -> [rejoin, rejoin, rejoin, database, {weigh, 5}, {weigh, 0}, fail];
+        _ -> [probe, tick, tick, {deliver, claim}, sync, sync, sync, start]
+    end.
+
+%% All callers want one entity, which is passivated often.
+act_timely(tick, Name, World) ->
+    Current = lists:foldl(fun deliver_entries/2, act(tick, Name, World), names(World)),
+    lists:foldl(fun attempt/2, Current, names(World));
+act_timely(start, Name, World) ->
+    attempt(Name, act(passivate, pick(names(World)), World));
+act_timely(rejoin, Name, World) ->
+    Refused = lists:foldl(fun attempt/2, act({weigh, 0}, Name, World), names(World)),
+    act({weigh, 1}, Name, Refused);
+act_timely(Action, Name, World) ->
+    act(Action, Name, World).
+
+deliver_entries(Name, #{nodes := Nodes} = World) ->
+    Seen = maps:map(fun(_, #node{entries = All}) -> length(All) end, Nodes),
+    look(Name, change(Name, fun(Node) -> Node#node{seen = Seen} end, World)).
 
 new(Fault) ->
     World = #{now => 0, fault => Fault, nodes => maps:from_keys(?NODES, #node{})},
@@ -219,20 +279,62 @@ await({Peer, entry, Count} = Wait, Name, World) ->
 await({Peer, claim, Count} = Wait, Name, World) ->
     [Wait || map_get(Peer, (node_of(Name, World))#node.seen_claims) < Count].
 
-%% As holt_entity_gate.
+%% As holt_entity_activation.
+attempt(Name, #{callers := Callers, now := Now} = World) ->
+    View = members(Name, World),
+    #node{refusals = Refusals} = node_of(Name, World),
+    {Check, Skipped} =
+        case plan(Callers, View, Now, Refusals) of
+            in_line -> {first, []};
+            {overrule, Closed} -> {any, Closed}
+        end,
+    Member = first(1, maps:without(Skipped, View)),
+    {Answer, Next} = enter(1, Member, Check, World),
+    Later =
+        case Answer =:= ok orelse Member =:= none of
+            true -> holt_entity_refusals:new();
+            false -> add(Callers, Answer, Member, View, Now, Refusals)
+        end,
+    change(Name, fun(Node) -> Node#node{refusals = Later} end, Next).
+
+%% A hasty caller overrules the members a second after its first refusal, whatever has followed.
+plan(hasty, _View, Now, {First, Closed}) when Now - First >= 1000 -> {overrule, Closed};
+plan(hasty, _View, _Now, _Refusals) -> in_line;
+plan(Module, View, _Now, Refusals) -> Module:plan(View, Refusals).
+
+add(hasty, Refusal, Member, _View, _Now, {First, Closed}) ->
+    {First, [Member || Refusal =:= closed] ++ Closed};
+add(hasty, Refusal, Member, View, Now, _None) ->
+    add(hasty, Refusal, Member, View, Now, {Now, []});
+add(Module, Refusal, Member, View, Now, Refusals) ->
+    Module:add(Refusal, Member, View, Now, Refusals).
+
 start(Id, Name, World) ->
-    #node{gate = Gate, claims = Claims, running = Running} = Node = node_of(Name, World),
+    element(2, enter(Id, Name, first, World)).
+
+%% As holt_entity_gate.
+enter(_Id, Name, _Check, #{nodes := Nodes} = World) when not is_map_key(Name, Nodes) ->
+    {closed, World};
+enter(Id, Name, Check, World) ->
     Members = members(Name, World),
+    case {(node_of(Name, World))#node.gate, Check =:= any orelse first(Id, Members) =:= Name} of
+        {{open, Members}, true} -> {ok, claim(Id, Name, World)};
+        {{open, Members}, false} -> {not_first, World};
+        {closed, _} -> {closed, World};
+        _PendingOrOutdated -> {pending, World}
+    end.
+
+claim(Id, Name, World) ->
+    #node{claims = Claims, running = Running} = Node = node_of(Name, World),
     Copies = [Host || Host <- names(World), lists:member(Id, (node_of(Host, World))#node.running)],
-    IsFree = not lists:any(fun(Host) -> is_shown(Id, Host, Name, World) end, Copies),
-    case Gate =:= {open, Members} andalso first(Id, Members) =:= Name andalso IsFree of
-        true when Copies =/= [] ->
-            error({started_twice, {Id, Name, Copies}});
+    case lists:any(fun(Host) -> is_shown(Id, Host, Name, World) end, Copies) of
         true ->
-            ?assertEqual([], (?NODES -- maps:keys(Members)) -- Node#node.caught_up),
-            replace(Name, Node#node{claims = [Id | Claims], running = [Id | Running]}, World);
+            World;
+        false when Copies =/= [] ->
+            error({started_twice, {Id, Name, Copies}});
         false ->
-            World
+            ?assertEqual([], (?NODES -- maps:keys(members(Name, World))) -- Node#node.caught_up),
+            replace(Name, Node#node{claims = [Id | Claims], running = [Id | Running]}, World)
     end.
 
 is_shown(_Id, Name, Name, _World) ->

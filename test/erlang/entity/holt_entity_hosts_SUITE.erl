@@ -22,6 +22,7 @@ all() ->
     [
         failing_alarms_run_again_when_their_node_stops,
         failing_alarms_run_again_when_their_node_is_killed,
+        slow_join_starts_no_entity_out_of_line,
         activation_waits_for_the_writes_of_a_lost_node,
         node_that_cannot_catch_up_leaves_its_entities_to_the_others
     ] ++
@@ -160,6 +161,50 @@ joiner_serves_before_it_has_settled(_Config) ->
         lists:member(New, hosts(A))
     end,
     wait_until(IsServing, ?WAIT_MS).
+
+%% B's gate stays as the test sets it.  A node without the type may place its request on any member.
+slow_join_starts_no_entity_out_of_line(_Config) ->
+    #{nodes := [A, B] = Nodes} = cluster(2, [type(#{})]),
+    AreAble = fun(Node) -> call(Node, holt_ct_types, are_able, [?E, Nodes]) end,
+    wait_until(fun() -> lists:all(AreAble, Nodes) end, ?WAIT_MS),
+    Id = id_on(B),
+    #{host := Host} = Config = call(B, holt_entity_config, find, [?E]),
+    Where = fun(_From, State) -> {reply, node(), State} end,
+    ?assertEqual(B, call(A, holt_entity, call, [?E, Id, Where, ?WAIT_MS])),
+    ok = call(A, holt_entity, stop, [?E, Id]),
+    ok = call(B, sys, suspend, [Host]),
+    [Open] = call(B, ets, lookup, [Host, gate]),
+
+    %% The host has yet to start.
+    Unborn = fun() ->
+        ok = holt_entity_gate:new_table(Config#{host := unborn}),
+        holt_entity_gate:enter(Config#{host := unborn}, Id, any, A)
+    end,
+    ?assertEqual(pending, call(B, Unborn)),
+
+    ok = call(B, holt_entity_gate, set, [closed, Config]),
+    _ = call(B, erlang, spawn, [?MODULE, begin_to_open_after_a_refusal, [Config]]),
+    wait_until(fun() -> is_pid(call(B, erlang, whereis, [?MODULE])) end, ?WAIT_MS),
+    Caller = async(A, Id, Where),
+    wait_until(fun() -> call(B, erlang, whereis, [?MODULE]) =:= undefined end, ?WAIT_MS),
+    %% This takes 2 s, which is longer than a caller waits for the members to agree.
+    ?assertEqual({error, not_ready}, call(A, holt_entity_server, start, [?E, Id])),
+    ?assertEqual([], hosts(A)),
+
+    true = call(B, ets, insert, [Host, Open]),
+    ?assertEqual(B, receive {Caller, Reply} -> Reply end),
+    ok = call(A, holt_entity, stop, [?E, Id]),
+    {ok, Pid} = call(A, holt_entity_server, start, [?E, Id]),
+    ?assertEqual(B, node(Pid)),
+    ok = call(B, sys, resume, [Host]).
+
+begin_to_open_after_a_refusal(Config) ->
+    1 = erlang:trace_pattern({holt_entity_gate, enter, 4}, [{'_', [], [{return_trace}]}], [global]),
+    _ = erlang:trace(new_processes, true, [call]),
+    true = register(?MODULE, self()),
+    receive
+        {trace, _, return_from, _, closed} -> holt_entity_gate:set(pending, Config)
+    end.
 
 node_without_the_database_takes_nothing(Config) ->
     #{nodes := [A, B], cluster := Cluster} = cluster(2, postgres(Config)),

@@ -102,7 +102,8 @@ rebalance_and_strays_lose_nothing(_Config) ->
     ok = call(C, sys, resume, [Loads]),
 
     lag(C),
-    {ok, _} = call(A, holt_entity_activation, on_this_node, [?E, Stray]),
+    _ = call(A, erlang, spawn, [holt_entity_server, activate, [?E, Stray, any, A, none]]),
+    wait_until(fun() -> runs_on(A, Stray, A) end),
     ?assertEqual([2, 1], [add(A, Misplaced), add(A, Stray)]),
     wait_until(fun() -> call(B, holt_nif, count_node, [?E, A]) =:= 2 end),
     wait_until(fun() -> not is_trusted(C, Stray) end),
