@@ -32,7 +32,9 @@
     loads := atom(),
     supervisor := atom(),
     timeout := integer(),
-    options := map()
+    options := map(),
+    %% The process of the entity for which an operation runs.
+    copy => pid()
 }.
 
 %% @private
@@ -195,13 +197,22 @@ delete(#{name := Name} = Handle, Key, Token) ->
     end,
     write(Handle, Key, Token, Delete).
 
+%% The write of an entity that was killed may run after its successor's, which this node need not
+%% have yet. It would then have the later token, and replace a save that was acknowledged. A write
+%% that passes here has taken its token while its entity was alive.
 -spec write(handle(), holt_store:key(), holt_store:token(), fun(() -> ok | {error, term()})) ->
     ok | {error, term()}.
 write(Handle, Key, Token, Write) ->
-    case renew(Handle, Key, Token, none) of
-        ok -> replicate(Write(), Handle);
-        Error -> Error
+    Renewed = renew(Handle, Key, Token, none),
+    case {Renewed, has_exited(Handle)} of
+        {ok, false} -> replicate(Write(), Handle);
+        {ok, true} -> {error, fenced};
+        {Error, _} -> Error
     end.
+
+-spec has_exited(handle()) -> boolean().
+has_exited(#{copy := Pid}) -> not is_process_alive(Pid);
+has_exited(_OfNoEntity) -> false.
 
 -spec replicate(Written :: ok | {error, term()}, handle()) -> ok | {error, term()}.
 replicate(ok, #{timeout := Ms} = Handle) ->

@@ -199,7 +199,7 @@ init(Name, Id, Standing, ChangedMs) ->
         machine = Machine,
         alias = Alias,
         writer = Writer,
-        profile = holt_entity_store:profile(holt_entity_store:with_signature(Standing, Store)),
+        profile = holt_entity_store:profile(Store),
         standing = Standing,
         key = holt_entity_key:encode(Id),
         slot = holt_entity_running:new({Name, Id}),
@@ -571,9 +571,9 @@ execute([{run, Run}], Before) ->
     Data = begin_context(Run, Before),
     {Result, Debug} = holt_entity_trace:around(Run, fun() -> run(Run, Data) end, Data#data.debug),
     step({returned, Result}, Data#data{debug = Debug});
-execute([{flush, Job}], #data{writer = Writer, profile = Profile, key = Key} = Before) ->
+execute([{flush, Job}], #data{writer = Writer, key = Key} = Before) ->
     Data = end_context(Before),
-    case holt_writer:flush(Writer, Profile, Key, Job) of
+    case holt_writer:flush(Writer, profile(Job, Data), Key, Job) of
         no_writer -> kill();
         {Number, {error, _} = Failure} -> step({stored, Number, Failure}, take_acks(Data));
         {Number, Result} -> step({stored, Number, Result}, Data)
@@ -598,9 +598,9 @@ effect({reply, From, Reply}, Data) ->
     ok = gen_server:reply(From, Reply),
     Data;
 effect({store, #job{waiters = Waiters} = Job, Releases}, Before) ->
-    {Released, #data{writer =
-        Writer, profile = Profile, key = Key} = Data} = address(Releases, Before),
-    ok = holt_writer:submit(Writer, Profile, Key, Job#job{waiters = Released ++ Waiters}),
+    {Released, #data{writer = Writer, key = Key} = Data} = address(Releases, Before),
+    Addressed = Job#job{waiters = Released ++ Waiters},
+    ok = holt_writer:submit(Writer, profile(Job, Data), Key, Addressed),
     case Job#job.operation of
         acquire ->
             Data#data{began = erlang:monotonic_time()};
@@ -638,6 +638,14 @@ effect(hibernate, Data) ->
 effect(Effect, Data) ->
     ok = perform(Effect, Data),
     Data.
+
+%% The writer keeps the profile of the first job.  In this process, a store of its own would take
+%% memory for as long as the entity rests.
+-spec profile(#job{}, #data{}) -> #profile{}.
+profile(#job{number = 1}, #data{profile = #profile{store = Store} = Profile} = Data) ->
+    Profile#profile{store = holt_entity_store:for_copy(Data#data.standing, Store)};
+profile(_Later, #data{profile = Profile}) ->
+    Profile.
 
 -spec perform(holt_entity_machine:effect(), #data{}) -> ok.
 perform(yield, _Data) ->

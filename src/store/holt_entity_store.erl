@@ -12,13 +12,13 @@
 %% '''
 -module(holt_entity_store).
 
--export([open/2, with_concurrency/2, with_owner/2, child_specs/1, replica_specs/1]).
+-export([open/2, with_concurrency/2, with_owner/2, for_copy/2, child_specs/1, replica_specs/1]).
 -export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1, may_be_of_row/2]).
 -export([map/1, is_complete/1]).
 -export([call/3, call_repeatedly/3, check/3, claim/1, await_late_writes/2, release/1]).
 -export([offers_index/1, select/2, count/2, count_range/2, index/3]).
 -export([survey/1, check_policy/1, describe/1, explain/1]).
--export([with_signature/2, offer_signature/3, signatures/1, sign/1, doubt_tokens/1]).
+-export([offer_signature/3, signatures/1, sign/1, doubt_tokens/1]).
 %% For the processes that the types of a store share
 -export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/2]).
 -export([checker/1]).
@@ -142,6 +142,15 @@ with_owner(Owner, #store{module = Module, handle = Handle} = Store) when
     Store#store{owner = Owner, handle = Handle#{is_sandbox => true}};
 with_owner(Owner, Store) ->
     Store#store{owner = Owner}.
+
+%% @doc Returns the store as the calling entity uses it.
+-spec for_copy(holt_signature:standing() | none, store()) -> store().
+for_copy(none, #store{module = Module, handle = Handle} = Store) when ?IS_MAP(Module) ->
+    Store#store{handle = Handle#{copy => self()}};
+for_copy(none, Store) ->
+    Store;
+for_copy({Signature, _Seq}, Store) ->
+    Store#store{copy = {Signature, self()}}.
 
 %% @doc Returns what waits in the store's lanes of its writer.
 -spec load(store()) -> holt_writer_lanes:load().
@@ -477,11 +486,6 @@ explain(Reason) ->
 
 %%--------------------------------------------------------------------
 %% Signatures, which only PostgreSQL has
-
-%% @doc Returns the store as the calling entity uses it.
--spec with_signature(holt_signature:standing() | none, store()) -> store().
-with_signature(none, Store) -> Store;
-with_signature({Signature, _Seq}, Store) -> Store#store{copy = {Signature, self()}}.
 
 %% @doc Runs {@link holt_postgres_signer:offer/3}.
 -spec offer_signature(store(), Type :: module(), holt_signature:signature() | none) -> ok.

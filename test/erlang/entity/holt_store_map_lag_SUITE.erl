@@ -4,6 +4,7 @@
 -module(holt_store_map_lag_SUITE).
 
 -include_lib("stdlib/include/assert.hrl").
+-include("store/core/holt_writer.hrl").
 
 -compile([export_all, nowarn_export_all]).
 
@@ -18,7 +19,11 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 all() ->
-    [drain_and_stop_lose_nothing, daemon_is_no_second_copy_beside_a_node] ++
+    [
+        drain_and_stop_lose_nothing,
+        daemon_is_no_second_copy_beside_a_node,
+        save_of_a_killed_entity_replaces_no_later_one
+    ] ++
         holt_ct:extended([
             woken_copy_overwrites_no_save,
             rebalance_and_strays_lose_nothing,
@@ -137,6 +142,34 @@ first_save_that_timed_out_replaces_no_later_state(_Config) ->
     resume(A),
     ?assertEqual(1, result(Waiting)),
     ?assertEqual(#{n => 1, other => 1}, call(C, holt_entity, call, [?E, new, get])).
+
+%% The save waits in A's writer until the successor on B has saved, which A's replica does not see.
+save_of_a_killed_entity_replaces_no_later_one(_Config) ->
+    [A, B, _] = Nodes = cluster(3, #{distribution => local}),
+    1 = add(A, killed),
+    Pid = call(A, holt_entity, whereis, [?E, killed]),
+    #{store := Store} = call(A, holt_entity_config, find, [?E]),
+    Writer = call(A, holt_writer_sup, find, [Store]),
+    Info = fun(Item) -> element(2, call(A, erlang, process_info, [Writer, Item])) end,
+    Add = fun() -> holt_entity:call(?E, killed, {add, other}, ?WAIT_MS) end,
+    lag(A),
+    ok = call(A, sys, suspend, [Writer]),
+    _ = async(fun() -> call(A, fun() -> catch Add() end) end),
+    wait_until(fun() -> lists:any(fun is_save/1, Info(messages)) end),
+    true = call(A, erlang, exit, [Pid, kill]),
+    wait_until(fun() -> call(B, holt_entity, whereis, [?E, killed]) =:= undefined end),
+    ?assertEqual(2, add(B, killed)),
+
+    ok = call(A, sys, resume, [Writer]),
+    _ = call(A, sys, statistics, [Writer, get]),
+    %% Its supervisor is the last link once the statement has ended.
+    wait_until(fun() -> length(Info(links)) =:= 1 end),
+    resume(A),
+    ok = holt_test:await_in_sync(?MAP, ?WAIT_MS),
+    [?assertEqual({ok, #{n => 2}}, call(N, holt_entity, peek, [?E, killed])) || N <- Nodes].
+
+is_save({'$gen_cast', {submit, _, _, _, #job{operation = {save, _, _}}}}) -> true;
+is_save(_Other) -> false.
 
 %% The entity keeps its name until a load on another node is sure to find that save.
 save_that_timed_out_undoes_no_delete(_Config) ->
