@@ -92,7 +92,8 @@ defmodule Holt.DeliveryPropertyTest do
   end
 
   defp check({key, sender, sent}, graceful?, %{front: front, ledger: ledger}, seed) do
-    where = "#{inspect(key)}; replay: make test ONLY=delivery_property_test SEED=#{seed}"
+    replay = "make test ONLY=delivery_property_test SEED=#{seed}"
+    where = "#{length(sent)} requests of #{inspect(sender)} to #{inspect(key)}; replay: #{replay}"
     handled = fn -> Test.call(front, Senders, :handled, [key, sender, ledger]) end
 
     # An entity acknowledges a cast, so not even a crash loses one.
@@ -103,7 +104,8 @@ defmodule Holt.DeliveryPropertyTest do
 
     failed = Enum.reject(sent, &(elem(&1, 2) == :ok))
     assert failed == [] or not graceful?, "#{inspect(failed)} failed: #{where}"
-    Lab.await(fn -> due -- handled.() == [] || {:lost, due -- handled.(), where} end)
+    lost = fn -> for n <- due -- handled.(), do: List.keyfind(sent, n, 0) end
+    Lab.await(fn -> lost.() == [] || {:lost, lost.(), where} end)
     numbers = handled.()
     assert numbers == numbers |> Enum.sort() |> Enum.dedup(), "#{inspect(numbers)}: #{where}"
   end
