@@ -85,6 +85,9 @@ first_call_loads_no_code_of_entities(_Config) ->
     #{nodes := [A]} = cluster(1, [type(#{})]),
     Loaded = fun() -> [atom_to_list(Module) || Module <- call(A, erlang, loaded, [])] end,
     wait_until(fun() -> lists:member("holt_entity_balance", Loaded()) end, ?WAIT_MS),
+    %% The first search for problems loads code too, a second after the boot.
+    tick = call(A, erlang, send, [holt_problems, tick]),
+    _ = call(A, sys, get_state, [holt_problems]),
     Before = [?MODULE_STRING | Loaded()],
     ?assertEqual([1], add(A, [first])),
     Prefixes = ["holt_entity", "holt_store", "holt_target", "holt_writer"],
