@@ -105,18 +105,25 @@ daemon_sees_both_halves(Config) ->
         rounds(20, fun(_) ->
             _ = [ok = holt_test:cut(One, Other) || {One, Other} <- Pairs],
             ok = work(World, 300),
-            Vouched = [
-                Voucher
-             || #{contact := vouched, member := {_, Node}, voucher := {_, Voucher}} <-
-                    holt_test:call(A, holt_cluster, members, [reg(World), all]),
-                lists:member(Node, [C, D])
-            ],
-            ?assertEqual([Daemon, Daemon], Vouched),
+            %% The work does not wait for the daemon's answer to a probe.
+            IsVouched = fun() ->
+                Vouchers = vouchers(A, [C, D], World),
+                Vouchers =:= [Daemon, Daemon] orelse Vouchers
+            end,
+            ok = holt_ct:wait_until(IsVouched, ?SETTLE_MS),
             ok = holt_test:heal()
         end),
         nothing_missed(Watchers),
         rest(World)
     end).
+
+vouchers(At, Nodes, World) ->
+    [
+        Voucher
+     || #{contact := vouched, member := {_, Node}, voucher := {_, Voucher}} <-
+            holt_test:call(At, holt_cluster, members, [reg(World), all]),
+        lists:member(Node, Nodes)
+    ].
 
 %%--------------------------------------------------------------------
 %% Ends
