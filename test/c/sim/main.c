@@ -158,9 +158,9 @@ play_at_random(const struct sim_runs *world, const struct config *config,
   uint64_t seed = config->seed;
   while (goes_on(config, report)) {
     report->seed = seed;
-    alarm(RUN_SECONDS_MAX);
+    sim_limit_cpu(RUN_SECONDS_MAX);
     const bool good = world->play(seed, false, report->total, report->failure);
-    alarm(0);
+    sim_limit_cpu(0);
     report->runs++;
     report->seconds = seconds_now() - begin;
     if (!good) {
@@ -184,7 +184,7 @@ child_main(const struct sim_runs *world, const struct config *config,
            struct report *report)
 {
   if (!config->replay && number_of("SIM_SCENARIOS", 1) != 0) {
-    alarm(STORIES_SECONDS_MAX);
+    sim_limit_cpu(STORIES_SECONDS_MAX);
     if (world->stories != NULL) {
       world->stories(&report->passed, &report->failed, report->failure);
     }
@@ -196,7 +196,7 @@ child_main(const struct sim_runs *world, const struct config *config,
       }
       report->passed++;
     }
-    alarm(0);
+    sim_limit_cpu(0);
   }
   if (config->quick && report->failed > 0) {
     exit(1);

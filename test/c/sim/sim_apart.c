@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/time.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -31,6 +32,15 @@ shared_text(void)
   return text;
 }
 
+void
+sim_limit_cpu(unsigned seconds)
+{
+  const struct itimerval limit = { .it_value = { .tv_sec = seconds } };
+  if (setitimer(ITIMER_PROF, &limit, NULL) != 0) {
+    abort();
+  }
+}
+
 static void
 play_and_exit(sim_play_fn play, const void *script, bool tracing)
 {
@@ -38,7 +48,7 @@ play_and_exit(sim_play_fn play, const void *script, bool tracing)
     const int nowhere = open("/dev/null", O_WRONLY);
     (void)dup2(nowhere, STDERR_FILENO);
   }
-  alarm(SECONDS_MAX);
+  sim_limit_cpu(SECONDS_MAX);
   const bool good = play(script, tracing, shared_text());
   fflush(stderr);
   _exit(good ? 0 : 1);

@@ -23,6 +23,10 @@ bool sim_apart(sim_play_fn play, const void *script, bool tracing,
  * wrong, by how it ended if it has not been said. */
 bool sim_await(pid_t child, char *failure);
 
+/* Ends this process once it has used `seconds` more of CPU time; 0 lifts the
+ * limit.  Elapsed time would take a busy machine for an endless loop. */
+void sim_limit_cpu(unsigned seconds);
+
 /* A script that fails, to be cut down. */
 struct sim_cut {
   sim_play_fn play;
