@@ -8,7 +8,7 @@ defmodule Holt.EntityVersionsTest do
   alias __MODULE__.Profile
 
   @lot :holt_ct_lot
-  @previous "#{System.get_env("HOLT_RELEASES")}/0.6.0/holt/ebin"
+  @previous :holt_ct_release.previous()
 
   defmodule Legacy do
     def profile(id), do: %{emails: [id], locale: "de"}
@@ -80,9 +80,9 @@ defmodule Holt.EntityVersionsTest do
   end
 
   @tag :extended
-  @tag skip: not File.dir?(@previous) && "git lacks the releases; run git fetch --unshallow"
-  test "a member of the previous release counts as older" do
-    cluster = Lab.cluster(1, children: [], args: [~c"-pa", ~c"#{@previous}"])
+  @tag skip: :holt_ct_release.missing(@previous)
+  test "a member of the previous release migrates for a call-only node" do
+    cluster = Lab.cluster(1, children: [], args: :holt_ct_release.args(@previous))
     [old] = cluster.nodes
     true = Test.call(old, :code, :del_path, [:filename.dirname(:code.which(:holt_entity))])
     # The code server of OTP 25 falls back on the path of the boot.
@@ -91,9 +91,8 @@ defmodule Holt.EntityVersionsTest do
     :ok = entity(old, :call, [1, {:put, %{price: 1}}])
     console = start(Test.add_node(cluster, args: ~w(-holt hosting false)c), 2)
     Lab.await(fn -> entity(console, :whereis, [1]) != :undefined end)
-    assert entity(console, :migrate_all) == {:error, {:older_members, [old]}}
-    attempt = Test.call(console, Lab, :attempt, [:holt_entity, :versions, [@lot]])
-    assert attempt == {:exit, {:older_members, [old]}}
+    assert entity(console, :migrate_all) == :ok
+    assert entity(console, :versions) == %{2 => 1}
   end
 
   defp snippets(name) do

@@ -5,14 +5,13 @@ defmodule Holt.FeatureDeployTest do
   alias Holt.Test
   alias Lab.Growing
 
-  @release "0.6.0"
-  @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), @release, "holt/ebin"])
-  @old [~c"-pa", to_charlist(@ebin)]
+  @release :holt_ct_release.previous()
+  @old :holt_ct_release.args(@release)
   @held [:held | Enum.to_list(11..29)]
   @hour :timer.hours(1)
 
   @moduletag timeout: 300_000
-  @moduletag skip: not File.dir?(@ebin) && "git lacks #{@release}; run git fetch --unshallow"
+  @moduletag skip: :holt_ct_release.missing(@release)
 
   test "no state, cast or alarm is lost in the migration, the deploy and its rollback" do
     db = :holt_ct_postgres.start()

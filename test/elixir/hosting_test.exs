@@ -7,7 +7,7 @@ defmodule Holt.HostingTest do
 
   @moduletag timeout: 300_000
 
-  @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), "0.6.0/holt/ebin"])
+  @previous :holt_ct_release.previous()
   @call_only [holt: [hosting: false]]
   @instances [:holt_default, Lab.Saved, Lab.Names, Lab.Unique, Lab.Tally]
   @states :"#{Lab.Tally}.state"
@@ -134,9 +134,9 @@ defmodule Holt.HostingTest do
 
   for count <- [1, 2], release <- [:this, :previous] do
     @tag :extended
-    @tag skip: release == :previous and not File.dir?(@ebin) && "git lacks 0.6.0"
+    @tag skip: release == :previous and :holt_ct_release.missing(@previous)
     test "it comes, goes and is killed without harm to #{count} hosts of #{release} release" do
-      args = %{this: [], previous: [~c"-pa", to_charlist(@ebin)]}[unquote(release)]
+      args = %{this: [], previous: :holt_ct_release.args(@previous)}[unquote(release)]
       cluster = hosts(unquote(count), [distribution: :uniform_quorum], args: args)
       [host | _] = hosts = cluster.nodes
       first = add_caller(cluster, hosts)
@@ -162,22 +162,6 @@ defmodule Holt.HostingTest do
       assert call(host, :holt_nif, :census, [Lab.Unique]) == {unquote(count), unquote(count)}
       for target <- targets, do: assert(%{0 => 1, 1 => 1} = call(host, Lab.Deploy, :ops, [target]))
     end
-  end
-
-  @tag :extended
-  @tag skip: not File.dir?(@ebin) && "git lacks 0.6.0"
-  test "release 0.6.0 takes it for a daemon without a vote" do
-    args = [~c"-pa", to_charlist(@ebin)]
-    %{nodes: [old]} = cluster = hosts(1, [distribution: :uniform_quorum], args: args)
-    caller = add_caller(cluster, [old])
-    assert call(old, :holt_cluster, :await_ready, [Lab.Saved, [members: 2]]) == :ok
-    assert [{:holtd, _} | _] = statuses(old, caller)
-    too_few = {:error, [{:too_few_members, 1, 2}]}
-    Lab.await(fn -> call(old, :holt_cluster, :readiness, [[members: 2]]) == too_few end)
-    :ok = call(old, :holt_crdt, :put, [Lab.Saved, :key, 1])
-    assert call(old, :holt_crdt, :await_replication, [Lab.Saved, 60_000]) == :ok
-    :ok = call(old, :holt_cluster, :set_members, [Lab.Unique, [old, caller]])
-    refute quorate?(old)
   end
 
   @tag :extended

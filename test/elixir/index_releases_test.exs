@@ -2,16 +2,14 @@
 defmodule Holt.IndexReleasesTest do
   @moduledoc "The rows of the releases that tools/build-released builds, in both tables."
   use ExUnit.Case, async: true
+  import :holt_ct_release, only: [args: 1]
   alias Holt.Test
   alias Lab.Growing
 
-  @releases System.get_env("HOLT_RELEASES", "none")
   @lot :holt_ct_lot
 
   @moduletag timeout: 300_000
-  @moduletag skip:
-               not File.dir?("#{@releases}/0.3.0/holt/ebin") &&
-                 "git lacks the releases; run git fetch --unshallow"
+  @moduletag skip: :holt_ct_release.missing("0.3.0")
 
   test "rows of each release open in both tables, and a rollback leaves only stale fields" do
     db = :holt_ct_postgres.start()
@@ -40,7 +38,7 @@ defmodule Holt.IndexReleasesTest do
       for id <- 3..6, do: :ok = entity(node, :call, [id, :bid])
     end)
 
-    run(cluster, args("0.6.0"), %{index: true}, fn node ->
+    run(cluster, args(:holt_ct_release.previous()), %{index: true}, fn node ->
       assert Enum.map(by_price(node), &elem(&1, 0)) == [2, 3, 4, 5, 6]
       :ok = entity(node, :call, [2, {:put, %{price: 8}}])
     end)
@@ -100,5 +98,4 @@ defmodule Holt.IndexReleasesTest do
   defp put(node, id), do: :ok = entity(node, :call, [id, {:put, %{price: id}}])
   defp by_price(node), do: elem(entity(node, :list, [[order_by: :price, states: true]]), 0)
   defp entity(node, name, arguments), do: Test.call(node, :holt_entity, name, [@lot | arguments])
-  defp args(release), do: [~c"-pa", ~c"#{@releases}/#{release}/holt/ebin"]
 end

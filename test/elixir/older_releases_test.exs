@@ -2,19 +2,21 @@
 defmodule Holt.OlderReleasesTest do
   @moduledoc "Releases without a rolling upgrade to this one, which tools/build-released builds."
   use ExUnit.Case, async: true
+  import :holt_ct_release, only: [args: 1]
   alias Holt.Test
   alias Lab.Changes.Kept
 
-  @releases System.get_env("HOLT_RELEASES", "none")
+  @releases :holt_ct_release.all()
+  @previous :holt_ct_release.previous()
+  @last_refused Enum.at(@releases, -2)
   @keys Enum.to_list(1..30)
 
   @moduletag timeout: 300_000
-  @moduletag skip:
-               not File.dir?("#{@releases}/0.2.0/holt/ebin") &&
-                 "git lacks the releases; run git fetch --unshallow"
+  @moduletag skip: :holt_ct_release.missing("0.2.0")
 
-  for release <- ~w(0.2.0 0.3.0 0.4.0 0.5.0) do
-    steps = ~w(0.5.0 0.6.0) -- [release]
+  for release <- @releases -- ["0.1.0", @previous] do
+    later = Enum.filter(@releases, &(Version.compare(&1, release) == :gt))
+    steps = later -- ~w(0.3.0 0.4.0)
 
     test "a cluster of #{release} is refused, and upgrades by way of #{Enum.join(steps, ", ")}" do
       cluster = Lab.cluster(2, args: args(unquote(release)))
@@ -44,14 +46,14 @@ defmodule Holt.OlderReleasesTest do
     end
   end
 
-  test "a refused node starts no singleton, and stays unready when a node of 0.6.0 joins" do
+  test "a refused node starts no singleton, and stays unready when a node of #{@previous} joins" do
     singleton = :holt_singleton.child_spec(%{child: Lab.Operator.spec(:job)})
-    cluster = Lab.cluster(2, children: [singleton], args: args("0.5.0"))
+    cluster = Lab.cluster(2, children: [singleton], args: args(@last_refused))
     {:ok, job} = Test.call(hd(cluster.nodes), :holt_singleton, :await, [:job, 60_000])
     early = Test.add_node(cluster, args: [])
     assert Test.call(early, :holt_singleton, :await, [:job, 5000]) == {:error, :timeout}
 
-    Test.add_node(cluster, args: args("0.6.0"))
+    Test.add_node(cluster, args: args(@previous))
     Lab.await(fn -> length(members(early)) == 4 end)
     assert {:error, reasons} = Test.call(early, Holt.Cluster, :readiness, [])
     assert {:release_too_old, node(job)} in reasons
@@ -59,7 +61,7 @@ defmodule Holt.OlderReleasesTest do
 
   test "a stray old node does not keep a new node from becoming ready" do
     cluster = Lab.cluster(2)
-    stray = Test.add_node(cluster, args: args("0.5.0"))
+    stray = Test.add_node(cluster, args: args(@last_refused))
     new = Test.add_node(cluster, args: [])
     Lab.await(fn -> Test.call(new, :holt_release, :is_too_old, [stray]) end)
     Lab.ready(cluster.nodes ++ [new])
@@ -67,7 +69,7 @@ defmodule Holt.OlderReleasesTest do
     refute Test.call(new, Holt.Cluster, :ready?, [[members: 4]])
   end
 
-  for release <- ~w(0.3.0 0.4.0 0.5.0 0.6.0) do
+  for release <- @releases -- ~w(0.1.0 0.2.0) do
     test "the entities that #{release} has stored open whole" do
       db = :holt_ct_postgres.start()
       on_exit(fn -> :holt_ct_postgres.stop(db) end)
@@ -86,8 +88,6 @@ defmodule Holt.OlderReleasesTest do
       assert rows == List.duplicate({:ok, state}, length(@keys))
     end
   end
-
-  defp args(release), do: [~c"-pa", ~c"#{@releases}/#{release}/holt/ebin"]
 
   defp members(node),
     do: Enum.sort(for {_, at} <- Test.call(node, :holt_nif, :members, [:holt_default]), do: at)

@@ -7,14 +7,14 @@ defmodule Holt.PreviousReleaseTest do
   use ExUnit.Case, async: true
   alias Holt.Test
 
-  @release "0.6.0"
-  @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), @release, "holt/ebin"])
-  @old [~c"-pa", to_charlist(@ebin)]
+  @release :holt_ct_release.previous()
+  @ebin :holt_ct_release.ebin(@release)
+  @old :holt_ct_release.args(@release)
 
   @called [named: 100, map: 10, child: 50, via: 50, entity: 50, singleton: 1]
 
   @moduletag timeout: 300_000
-  @moduletag skip: not File.dir?(@ebin) && "git lacks #{@release}; run git fetch --unshallow"
+  @moduletag skip: :holt_ct_release.missing(@release)
 
   test "nothing is lost under requests, forward and back" do
     {children, instances} = Enum.unzip(tree())
@@ -271,13 +271,12 @@ defmodule Holt.PreviousReleaseTest.Postgres do
   use ExUnit.Case, async: true
   alias Holt.Test
 
-  @release "0.6.0"
-  @ebin Path.join([System.get_env("HOLT_RELEASES", "none"), @release, "holt/ebin"])
+  @release :holt_ct_release.previous()
 
   @moduletag timeout: 300_000
-  @moduletag skip: not File.dir?(@ebin) && "git lacks #{@release}; run git fetch --unshallow"
+  @moduletag skip: :holt_ct_release.missing(@release)
 
-  @old [~c"-pa", to_charlist(@ebin)]
+  @old :holt_ct_release.args(@release)
   @account :holt_ct_account
   @types Lab.Changes.types()
 

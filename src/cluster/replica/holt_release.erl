@@ -17,7 +17,7 @@
 -export([published/0, judge/2, probe/2, warn/1, forget/1]).
 
 %% Release 0.N.0 has the number N.
--define(CURRENT, 7).
+-define(CURRENT, 8).
 -define(PREVIOUS, (?CURRENT - 1)).
 %% This release is not refused, because holt_import takes over its data.
 -define(IMPORTED, 1).

@@ -37,7 +37,7 @@ all() ->
             slow_early_load_needs_no_check,
             first_save_of_a_killed_copy_is_noticed,
             table_without_signatures_has_checks,
-            member_of_previous_release_counts_until_it_leaves
+            lost_member_that_did_not_sign_counts
         ]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
@@ -161,26 +161,24 @@ table_without_signatures_has_checks(Config) ->
     sql(Config, "CREATE POLICY of_other_roles ON holt_store USING (kind = 'holt_ct_entity')"),
     assert_checks(A).
 
-member_of_previous_release_counts_until_it_leaves(Config) ->
-    Ebin = filename:join([os:getenv("HOLT_RELEASES", "none"), "0.6.0", "holt", "ebin"]),
-    case filelib:is_dir(Ebin) of
-        true -> beside_previous_release(#{args => ["-pa", Ebin]}, Config);
-        false -> {skip, "git lacks 0.6.0; run git fetch --unshallow"}
+%% Release 0.6.0 does not sign.  A cluster may remember such a member through two upgrades.
+lost_member_that_did_not_sign_counts(Config) ->
+    case holt_ct_release:missing("0.6.0") of
+        false -> lose_unsigned_member(Config);
+        Reason -> {skip, Reason}
     end.
 
-beside_previous_release(Options, Config) ->
-    #{nodes := [A], cluster := Cluster} = cluster(1, children(#{}, Config)),
-    [1] = add(A, ?IDS),
-    Leaving = holt_test:add_node(Cluster, Options),
-    _ = ready([A, Leaving]),
-    assert_checks(A),
-    ok = holt_test:shutdown(Leaving),
-    await_no_checks(A, ?IDS),
+lose_unsigned_member(Config) ->
+    #{nodes := [First], cluster := Cluster} = cluster(1, children(#{}, Config)),
+    [1] = add(First, ?IDS),
+    A = holt_test:add_node(Cluster, #{args => holt_ct_release:args("0.7.0")}),
+    _ = ready([First, A]),
+    await_no_checks(First, ?IDS),
+    ok = holt_test:shutdown(First),
 
-    Lost = holt_test:add_node(Cluster, Options),
+    Lost = holt_test:add_node(Cluster, #{args => holt_ct_release:args("0.6.0")}),
     _ = ready([A, Lost]),
     ok = holt_test:kill(Lost),
-    assert_checks(A),
     %% This node has never met it.
     New = holt_test:add_node(Cluster),
     _ = ready([A, New]),

@@ -15,7 +15,7 @@
 
 suite() -> [{timetrap, {minutes, 2}}].
 
-all() -> [{group, shared}] ++ holt_ct:extended([an_owner_of_release_0_6_0_keeps_its_child]).
+all() -> [{group, shared}] ++ holt_ct:extended([the_owner_may_run_the_previous_release]).
 
 groups() ->
     Both = [
@@ -207,24 +207,21 @@ a_named_process_keeps_its_groups(Config) ->
         ok = holt_names:stop(bots)
     end).
 
-an_owner_of_release_0_6_0_keeps_its_child(_Config) ->
-    Ebin = filename:join([os:getenv("HOLT_RELEASES", "none"), "0.6.0", "holt/ebin"]),
-    case filelib:is_dir(Ebin) of
-        true ->
+the_owner_may_run_the_previous_release(_Config) ->
+    Previous = holt_ct_release:previous(),
+    case holt_ct_release:missing(Previous) of
+        false ->
             #{nodes := [A]} = Cluster = holt_test:start_cluster(1),
-            Nodes = prepare([A, holt_test:add_node(Cluster, #{args => ["-pa", Ebin]})]),
+            Old = holt_test:add_node(Cluster, #{args => holt_ct_release:args(Previous)}),
+            Nodes = prepare([A, Old]),
             play([{nodes, Nodes}, {by, by_id}], #{compat => horde}, fun deploy/1),
             play([{nodes, Nodes}, {by, by_name}], #{compat => horde}, fun deploy/1);
-        false ->
-            {skip, "git lacks 0.6.0; run git fetch --unshallow"}
+        Reason ->
+            {skip, Reason}
     end.
 
 deploy(B) ->
     ok = fail_with_state(spec(old), [tea], B),
-    ?assertEqual(?PRESENT, start(spec(new))),
-    set({node, old}, node()),
-    ok = erpc:call(B, holt_supervisor, drain, [sup, #{}]),
-    ok = await_down(),
     {ok, Pid} = start(spec(new)),
     ?assertEqual({new, [tea]}, gen_server:call(Pid, get)).
 
