@@ -107,7 +107,7 @@
 -type node_state() ::
     up | no_answer | holtd | indirect | suspect | lost | never_seen | stopped | legacy.
 %% With `no_answer' the node is connected, but may be frozen. With `indirect' only other members
-%% reach it, with `stopped' its holt application is stopped, and with `legacy' it runs 0.1.0.
+%% reach it, and with `stopped' its holt application is stopped. `legacy' no longer occurs.
 
 -type instance_status() :: #{
     name := term(),
@@ -559,19 +559,13 @@ await_ready(Instance, Options) ->
             end)
     end.
 
-%% @doc Waits until this node has imported the map entries, registry metadata and child
-%% specifications that connected nodes of holt 0.1.0 hold now, for all its instances.
-%%
-%% The import runs by itself.  Call this on an upgraded node before stopping the last old one: see
-%% docs/guides/upgrading-from-0.1.md.
-%%
-%% Without old nodes it returns `ok'.  `refused' lists the keys that exceed the instance's size
-%% limits.
--spec await_import(timeout()) -> ok | {error, timeout | {refused, atom(), Keys :: [term()]}}.
+%% @doc Returns `ok'.  Releases 0.2.0 to 0.7.0 wait here for the import from nodes of 0.1.0, which
+%% this release refuses: see docs/guides/upgrading.md.
+-spec await_import(timeout()) -> ok.
 await_import(Timeout) ->
     case holt_deadline:timeout_ms(Timeout) of
         error -> ?BADARG(not_a_timeout, [Timeout]);
-        Ms -> holt_upgrade:await(Ms)
+        _Ms -> ok
     end.
 
 %%--------------------------------------------------------------------

@@ -368,7 +368,7 @@ await_record(Name, Id, Deadline) ->
 %% `{error, timeout}'.
 -spec terminate_child(supervisor(), pid() | Id :: term()) -> ok | {error, not_found | timeout}.
 terminate_child(Sup, Child) ->
-    Terminate = fun(Name) -> give(Name, terminate_child, Child, stop) end,
+    Terminate = fun(Name) -> give(Name, Child, stop) end,
     ?ANSWER(on(Sup, terminate_child, [Child], Terminate), [Sup, Child]).
 
 %% @doc Removes a child that is not running, such as a quarantined one, so that it is never
@@ -378,7 +378,7 @@ terminate_child(Sup, Child) ->
 %% for, and is removed only if it does not run afterwards.
 -spec delete_child(supervisor(), Id :: term()) -> ok | {error, running | not_found}.
 delete_child(Sup, Id) ->
-    Delete = fun(Name) -> give(Name, delete_child, Id, delete) end,
+    Delete = fun(Name) -> give(Name, Id, delete) end,
     ?ANSWER(on(Sup, delete_child, [Id], Delete), [Sup, Id]).
 
 %% @doc Restarts a child now that is quarantined, in its backoff, or queued after a failover.
@@ -388,7 +388,7 @@ delete_child(Sup, Id) ->
 -spec restart_child(supervisor(), Id :: term()) ->
     started() | {error, running | not_found | term()}.
 restart_child(Sup, Id) ->
-    Restart = fun(Name) -> restarted(give(Name, restart_child, Id, restart), Name, Id) end,
+    Restart = fun(Name) -> restarted(give(Name, Id, restart), Name, Id) end,
     ?ANSWER(on(Sup, restart_child, [Id], Restart), [Sup, Id]).
 
 %% @doc Returns `{Id, Pid, Type, Modules}' for every child in the cluster, from the local replica.
@@ -397,7 +397,7 @@ restart_child(Sup, Id) ->
 %% quarantined. A generated id is shown as `undefined', unless the child is quarantined.
 -spec which_children(supervisor()) -> [child()].
 which_children(Sup) ->
-    ?ANSWER(on(Sup, which_children, [], with_old(which_children, fun children/1)), [Sup]).
+    ?ANSWER(on(Sup, which_children, [], fun children/1), [Sup]).
 
 %% @doc Returns the children as {@link which_children/1} does, and the absent nodes whose children
 %% await failover.
@@ -405,11 +405,10 @@ which_children(Sup) ->
 %% The timeout, in milliseconds, applies only if the supervisor is on another node.
 -spec which_children(supervisor(), timeout()) -> {[child()], Missing :: [node()]}.
 which_children(Sup, Timeout) ->
-    List = with_old(which_children, fun with_missing/1),
     Children =
         case holt_deadline:timeout_ms(Timeout) of
             error -> {invalid, not_a_timeout};
-            _ -> on(Sup, which_children, [Timeout], List, Timeout)
+            _ -> on(Sup, which_children, [Timeout], fun with_missing/1, Timeout)
         end,
     ?ANSWER(Children, [Sup, Timeout]).
 
@@ -424,7 +423,7 @@ which_children(Sup, Timeout) ->
     workers := non_neg_integer()
 }.
 count_children(Sup) ->
-    ?ANSWER(on(Sup, count_children, [], with_old(count_children, fun count/1)), [Sup]).
+    ?ANSWER(on(Sup, count_children, [], fun count/1), [Sup]).
 
 %% @doc Describes where a child runs or why it does not.
 %%
@@ -599,12 +598,7 @@ on(Sup, Function, Arguments, Do, Timeout) ->
 
 -spec pass_history(Function :: atom(), Name :: atom(), node()) -> ok.
 pass_history(Function, Name, Node) when Function =:= start_child; Function =:= restart_child ->
-    try
-        erpc:call(Node, holt_causal, inherit, [holt_causal:history(Name)])
-    catch
-        %% During an import, the node may run release 0.1.0.
-        error:{exception, undef, _} -> ok
-    end;
+    erpc:call(Node, holt_causal, inherit, [holt_causal:history(Name)]);
 pass_history(_Function, _Name, _Node) ->
     ok.
 
@@ -623,8 +617,8 @@ do_start(Name, Spec, Flags) ->
         {ok, Config} ->
             case holt_distribution:parse_child(Spec, Config) of
                 {ok, Id, Child} ->
-                    Local = fun() -> start_here(Name, Id, maps:merge(Child, Flags), Config) end,
-                    holt_upgrade:start_child(Name, Id, Child, Local);
+                    ok = holt_orders:await_ready(Name),
+                    start_here(Name, Id, maps:merge(Child, Flags), Config);
                 {error, Reason} ->
                     {error, Reason}
             end;
@@ -641,17 +635,17 @@ start_here(Name, Id, Child, #{ids := unique}) ->
 start_here(Name, _Id, Child, Config) ->
     holt_generated:start(Name, Child, Config).
 
--spec give(atom(), Function :: atom(), pid() | term(), holt_orders:order()) -> term().
-give(Name, Function, Child, Order) ->
+-spec give(atom(), pid() | term(), holt_orders:order()) -> term().
+give(Name, Child, Order) ->
     case holt_entity_children:find(Name, Child) of
         {ok, Id, Pid} when Order =:= stop -> holt_entity_children:passivate(Name, Id, Pid);
         {ok, _Id, _Pid} -> {error, running};
-        error -> holt_upgrade:forward(Name, Function, Child, fun() -> give(Name, Child, Order) end)
+        error -> give_child(Name, Child, Order)
     end.
 
 %% A request by id follows the child if it moves or fails over meanwhile.
--spec give(atom(), pid() | term(), holt_orders:order()) -> term().
-give(Name, Pid, Order) when is_pid(Pid) ->
+-spec give_child(atom(), pid() | term(), holt_orders:order()) -> term().
+give_child(Name, Pid, Order) when is_pid(Pid) ->
     case holt_child_id:id_of(Name, Pid) of
         {ok, Id} ->
             IsStopping = Order =:= stop andalso holt_conflict_exit:is_loser(Name, Id, Pid),
@@ -664,7 +658,8 @@ give(Name, Pid, Order) when is_pid(Pid) ->
         Unknown ->
             Unknown
     end;
-give(Name, Id, Order) ->
+give_child(Name, Id, Order) ->
+    ok = holt_orders:await_ready(Name),
     holt_orders:give(Name, Id, Order).
 
 -spec restarted(Answer :: term(), atom(), term()) -> term().
@@ -686,10 +681,6 @@ or_not_found(Answer) ->
 
 %%--------------------------------------------------------------------
 %% Reading
-
--spec with_old(which_children | count_children, Read) -> Read when Read :: fun((atom()) -> term()).
-with_old(Function, Read) ->
-    fun(Name) -> holt_upgrade:gather(Name, Function, Read) end.
 
 -spec children(atom()) -> [child()] | holt_nif:invalid().
 children(Name) ->

@@ -309,17 +309,13 @@ defmodule Holt.Cluster do
   defdelegate readiness(options \\ []), to: :holt_cluster
 
   @doc """
-  Waits until this node has imported the map entries, registry metadata and child specifications
-  that connected nodes of holt 0.1.0 hold now, for all its instances.
-
-  The import runs by itself. Call this on an upgraded node before stopping the last old one.
-  Without old nodes it returns `:ok`. `:refused` lists the keys that exceed the instance's size
-  limits.
+  Returns `:ok`. Releases 0.2.0 to 0.7.0 wait here for the import from nodes of 0.1.0, which this
+  release refuses: see the upgrade guide.
 
       iex> Holt.Cluster.await_import(30_000)
       :ok
   """
-  @spec await_import(timeout()) :: :ok | {:error, :timeout | {:refused, atom(), [term()]}}
+  @spec await_import(timeout()) :: :ok
   defdelegate await_import(timeout), to: :holt_cluster
 
   @doc """

@@ -8,23 +8,26 @@
 -export([init/2, handle/2, follows/1]).
 -export([note_start/0, started_ms/0, forget_start/1]).
 
--type state() :: {Name :: atom(), MetaOf :: atom()}.
+%% The registry whose metadata the map holds, or `none'.
+-type state() :: atom().
 
 -spec init(ok | adopted, holt_options:config()) -> {ok, state()} | {error, term()}.
-init(Opened, #{name := Name, meta_of := Registry} = Config) ->
+init(Opened, #{meta_of := Registry} = Config) ->
     case Registry of
         none -> note_start();
         _ -> holt_meta:note_start(Registry)
     end,
     case holt_meta:give(Opened, Config) of
-        ok -> {ok, {Name, Registry}};
+        ok -> {ok, Registry};
         Error -> Error
     end.
 
 -spec handle(holt_kind:event(), state()) -> {ok, state()} | unknown.
-handle(Event, {Name, MetaOf} = State) ->
-    _ = [holt_meta:call(MetaOf, To, Links) || MetaOf =/= none, {greeting, To, Links} <- [Event]],
-    holt_legacy:handle(Event, Name, State).
+handle({greeting, To, Links}, Registry) when Registry =/= none ->
+    _ = holt_meta:call(Registry, To, Links),
+    {ok, Registry};
+handle(_Event, _Registry) ->
+    unknown.
 
 -spec follows(holt_options:config()) -> none | {module(), atom(), [term()]}.
 follows(#{meta_of := none}) -> none;

@@ -22,7 +22,7 @@ defmodule Holt.GuaranteesTest do
   end
 
   test "an extended suite or case does not count" do
-    refute runs?(["holt_import_SUITE"])
+    refute runs?(["older_releases_test"])
     refute runs?(["holt_named_deploy_SUITE", "scale_to_one"])
     assert runs?(["holt_named_deploy_SUITE", "rolling_deploy"])
   end

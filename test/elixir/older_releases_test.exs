@@ -24,7 +24,11 @@ defmodule Holt.OlderReleasesTest do
       Lab.register(a, @keys)
       pids = Lab.once(old, @keys)
 
-      early = Test.add_node(cluster, args: [])
+      early = Test.add_node(cluster, args: [], connect: false)
+      book = Lab.book(early)
+      Lab.record_logs(early, book)
+      :ok = Test.heal()
+      Lab.await(fn -> Lab.logs(book, refusal(a, unquote(release))) == [early] end)
       reasons = Enum.sort(for node <- old, do: {:release_too_old, node})
       readiness = fn -> Test.call(early, Holt.Cluster, :readiness, []) end
       Lab.await(fn -> with {:error, found} <- readiness.(), do: Enum.sort(found) == reasons end)
@@ -43,6 +47,44 @@ defmodule Holt.OlderReleasesTest do
           Lab.once([stays, new], @keys)
           [stays, new]
       end
+    end
+  end
+
+  # A supervisor of 0.1.0 ignores a newer hello, and repeats its own only rarely.
+  test "a cluster of 0.1.0 is refused, also by a late instance, and upgrades by way of 0.7.0" do
+    sup = :holt_supervisor.child_spec(%{name: :sup, ids: :unique})
+    children = [DynamicSupervisor.child_spec(name: Lab.Local)]
+    cluster = Test.start_cluster(1, children: children, args: args("0.1.0"))
+    [old] = cluster.nodes
+    start = &({:ok, _} = Test.call(&1, :supervisor, :start_child, [:holt_test_app, sup]))
+    quiet = :holt_supervisor.child_spec(%{name: :sup, ids: :unique, vector_interval_ms: 600_000})
+    {:ok, _} = Test.call(old, :supervisor, :start_child, [:kernel_safe_sup, quiet])
+    child = %{id: :job, start: {:gen_event, :start_link, []}}
+    {:ok, job} = Test.call(old, :holt_supervisor, :start_child, [:sup, child])
+
+    early = Test.add_node(cluster, args: [])
+    book = Lab.book(early)
+    Lab.record_logs(early, book)
+    start.(early)
+    ready = Test.call(early, :holt_cluster, :await_ready, [:sup, [timeout: 5000]])
+    assert ready == {:error, :timeout}
+    Lab.await(fn -> Lab.logs(book, refusal(old, "0.1.0")) == [early] end)
+    assert {:error, reasons} = Test.call(early, Holt.Cluster, :readiness, [])
+    assert {:release_too_old, old} in reasons
+    assert Test.call(early, :holt_cluster, :await_import, [0]) == :ok
+    :ok = Test.shutdown(early)
+    assert [{:job, ^job, _, _}] = Test.call(old, :holt_supervisor, :which_children, [:sup])
+
+    for args <- Enum.map(Enum.drop_while(@releases, &(&1 != "0.7.0")), &args/1) ++ [[]],
+        reduce: old do
+      leaves ->
+        new = Test.add_node(cluster, args: args)
+        start.(new)
+        :ok = Test.call(new, :holt_cluster, :await_ready, [:sup, [members: 2, timeout: 30_000]])
+        :ok = Test.shutdown(leaves)
+        children = fn -> Test.call(new, :holt_supervisor, :which_children, [:sup]) end
+        Lab.await(fn -> match?([{:job, pid, _, _}] when node(pid) == new, children.()) end)
+        new
     end
   end
 
@@ -88,6 +130,9 @@ defmodule Holt.OlderReleasesTest do
       assert rows == List.duplicate({:ok, state}, length(@keys))
     end
   end
+
+  defp refusal(node, release),
+    do: ~r/refuses a member: #{node} runs holt #{release}, .* the cluster to #{@previous} first/
 
   defp members(node),
     do: Enum.sort(for {_, at} <- Test.call(node, :holt_nif, :members, [:holt_default]), do: at)

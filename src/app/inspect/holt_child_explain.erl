@@ -21,8 +21,7 @@
 %% @doc Describes a child, given by id, pid or via name.  An id may itself be a via tuple.
 -spec explain(Name :: atom(), Child :: term()) -> result().
 explain(Name, Child) ->
-    Local = fun() -> by_pid_or_id(Name, Child) end,
-    case {holt_upgrade:forward(Name, explain, Child, Local), Child} of
+    case {by_pid_or_id(Name, Child), Child} of
         {{error, not_found}, {via, Module, Via}} -> by_via(Name, Module, Via);
         {Result, _} -> Result
     end.

@@ -44,7 +44,7 @@
 
 -type member() :: #{
     member := holt_nif:member(),
-    state := present | suspect | absent | paused | legacy,
+    state := present | suspect | absent | paused,
     %% The keys of holt_cluster:member_info(), `lag_ms' and `is_drained'.
     atom() => term()
 }.
@@ -215,12 +215,11 @@ totals(_Kind, _Title) -> [].
 
 -spec members(Name :: atom()) -> [member()].
 members(Name) ->
-    {Legacy, _IsImported} = holt_legacy_status:read(Name),
     {Absent, Others} = lists:partition(
         fun(#{state := State}) -> State =:= absent end, holt_status:members(Name)
     ),
     %% A member that has restarted has an absent incarnation too.  The last one in this list wins.
-    All = Absent ++ Others ++ [#{member => Member, state => legacy} || Member <- Legacy],
+    All = Absent ++ Others,
     Current = maps:from_list([{Member, Info} || #{member := Member} = Info <- All]),
     Lags = maps:from_list([{M, Ms} || #{member := M, lag_ms := Ms} <- holt_status:peers(Name)]),
     Drained = drained(holt_nif:children_members(Name)),

@@ -7,7 +7,7 @@
 -export([new/1]).
 
 %% A node may be in several states at once, one for each instance.  The first of these counts.
--define(STATES, [no_answer, up, holtd, legacy, indirect, suspect, stopped, lost, never_seen]).
+-define(STATES, [no_answer, up, holtd, indirect, suspect, stopped, lost, never_seen]).
 
 -type instance() :: holt_overview:instance().
 -type answers() :: holt_overview:answers().
@@ -140,7 +140,6 @@ member_state(#{state := present, actor := Actor}, Answer) ->
     case {holt_actor:is_daemon(Actor), Answer} of
         {true, _} -> holtd;
         {false, #{}} -> up;
-        {false, {error, {failed, {exception, undef, _}}}} -> legacy;
         {false, {error, _}} -> no_answer
     end;
 member_state(#{state := absent, actor := 0}, _Answer) ->
@@ -149,12 +148,10 @@ member_state(#{state := absent}, _Answer) ->
     lost;
 member_state(#{state := paused}, _Answer) ->
     stopped;
-member_state(#{state := State}, _Answer) when State =:= suspect; State =:= legacy ->
-    State.
+member_state(#{state := suspect}, _Answer) ->
+    suspect.
 
 -spec member_counts(holt_overview:member(), instance()) -> holt_cluster:counts().
-member_counts(#{state := legacy}, _Instance) ->
-    #{};
 member_counts(#{member := Member}, #{kind := Kind, counts := Counts}) ->
     maps:from_list([{Column, maps:get({Member, Of}, Counts, 0)} || {Column, Of} <- columns(Kind)]);
 member_counts(#{names := Count}, #{kind := registry}) ->

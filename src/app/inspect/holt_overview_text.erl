@@ -102,7 +102,6 @@ state(State, Notes) ->
 -spec state(holt_cluster:node_state()) -> string().
 state(up) -> "up";
 state(holtd) -> "up, holtd";
-state(legacy) -> "up, release 0.1.0";
 state(no_answer) -> "no answer";
 state(indirect) -> "reached only by other members";
 state(suspect) -> "suspect";

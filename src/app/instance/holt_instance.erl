@@ -43,7 +43,7 @@
 -define(PAUSE_MS, 1000).
 
 -type id() ::
-    replica | events | telemetry | listener | diffs | children | courier | meta | import
+    replica | events | telemetry | listener | diffs | children | courier | meta
     | reservations | holt_parts:id().
 
 -record(data, {
@@ -235,7 +235,6 @@ init(#{name := Name, orphan_ms := OrphanMs} = Config) ->
     ok = plug_in(Config),
     ok = holt_compat:publish(Config),
     ok = holt_parts:publish(Config),
-    ok = holt_legacy_status:publish(Name, [], true),
     ok = holt_joining:note(Config, starting),
     Ids = ids(Config),
     start_children(Ids, #data{config = Config, ids = Ids}).
@@ -287,17 +286,6 @@ handle_cast(start_meta, Data) ->
         %% Who wants it says so again.
         {error, _} -> {noreply, Data}
     end;
-handle_cast({import, Member}, #data{config = #{name := Name, keys := Keys}, ids = Ids} = Data) when
-    Keys =:= map; Keys =:= children
-->
-    With = Data#data{ids = Ids ++ [import]},
-    Started =
-        case lists:member(import, Ids) orelse start_child(import, With) of
-            {ok, Added} -> Added;
-            _ -> Data
-        end,
-    ok = holt_import:found(Name, Member),
-    {noreply, Started};
 handle_cast(_Message, Data) ->
     {noreply, Data}.
 
@@ -413,7 +401,6 @@ module_of(diffs) -> holt_diffs;
 module_of(children) -> holt_scheduler;
 module_of(courier) -> holt_courier;
 module_of(reservations) -> holt_reservations;
-module_of(import) -> holt_import;
 module_of(_Nested) -> ?MODULE.
 
 -spec type_of(id()) -> worker | supervisor.

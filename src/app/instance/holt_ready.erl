@@ -152,7 +152,7 @@ read(Name) ->
             Present = [
                 {Member, IsSynchronized}
              || #{member := Member, is_synchronized := IsSynchronized} <-
-                    holt_replica_readiness:members(Name, Others)
+                    holt_replica_readiness:members(Others)
             ],
             #instance{
                 name = Name,

@@ -84,15 +84,11 @@ hello(Member, Pid, Bytes, #links{name = Name} = Links) ->
         {refused, policy} ->
             {false, refuse(policy, mismatch(Bytes, Links), Member, Links)};
         {refused, version} ->
-            {false, refuse_version(Member, Links)};
+            Advice = "; upgrade the older side (docs/guides/upgrading.md)",
+            {false, refuse(version, Advice, Member, Links)};
         Refused ->
             {false, know(Refused, Member, Links)}
     end.
-
--spec refuse_version(member(), links()) -> links().
-refuse_version(Member, #links{name = Name} = Links) ->
-    ok = holt_legacy:found(Name, Member),
-    refuse(version, "; upgrade the older side (docs/guides/upgrading.md)", Member, Links).
 
 %% @doc Refuses a member whose release is too old.  It may have accepted a hello of this one
 %% already, so it is told that this one has left.

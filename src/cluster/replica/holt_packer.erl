@@ -49,8 +49,7 @@ is_routine(<<Kind, _/binary>> = Body) when byte_size(Body) =< ?BODY_BYTES_MAX ->
 is_routine(_Body) ->
     false.
 
-%% @doc Offers a routine message.  After `false' the caller has to send it.  A daemon and a node of
-%% release 0.1.0 have no packer.
+%% @doc Offers a routine message.  After `false' the caller has to send it.  A daemon has no packer.
 -spec take(Replica :: pid(), {holt_data, Header :: binary(), Body :: binary()}) -> boolean().
 take(Replica, _Message) when node(Replica) =:= node() ->
     false;

@@ -14,13 +14,11 @@
 
 -export([is_before/2, is_too_old/1, blockers/1, advice/1]).
 %% For the replica process and the failure detector
--export([published/0, judge/2, probe/2, warn/1, forget/1]).
+-export([published/0, judge/2, probe/2, note_first/1, warn/1, forget/1]).
 
 %% Release 0.N.0 has the number N.
 -define(CURRENT, 8).
 -define(PREVIOUS, (?CURRENT - 1)).
-%% This release is not refused, because holt_import takes over its data.
--define(IMPORTED, 1).
 
 -define(PROBE_MS, 60000).
 %% The pause after a probe without an answer.
@@ -128,7 +126,7 @@ judge(Sender, _NoNumber) ->
     end.
 
 -spec verdict(release()) -> accepted | too_old.
-verdict(Number) when is_integer(Number), Number > ?IMPORTED, Number < ?PREVIOUS -> too_old;
+verdict(Number) when is_integer(Number), Number < ?PREVIOUS -> too_old;
 verdict(_Release) -> accepted.
 
 %% @doc Asks the sender of a hello for its release, and notes the answer if there is one.  Blocks.
@@ -154,6 +152,14 @@ number({ok, "0." ++ Minor}, _Hello) ->
     end;
 number(_Version, _Hello) ->
     none.
+
+%% @doc Notes that a node has answered like release 0.1.0, unless it has since gone or greeted.
+-spec note_first(node()) -> ok.
+note_first(Node) ->
+    case lists:member(Node, nodes()) andalso holt_node_facts:put_new({?MODULE, Node}, {none, 1}) of
+        true -> warn(Node);
+        false -> ok
+    end.
 
 -spec note(pid(), release()) -> ok.
 note(Sender, Release) ->

@@ -4,7 +4,7 @@
 %% and for the callers that wait for one instance ({@link holt_waiters}).
 -module(holt_replica_readiness).
 
--export([reasons/2, members/2]).
+-export([reasons/2, members/1]).
 
 -export_type([member/0]).
 
@@ -15,11 +15,10 @@
 -type member() :: #{member := holt_nif:member(), sight := atom(), is_synchronized := boolean()}.
 
 %% @doc Returns what keeps an instance from being ready.  `Behind' has the nodes whose data the
-%% caller requires and this node lacks.  The data of release 0.1.0 is always required.
+%% caller requires and this node lacks.
 -spec reasons(Instance :: atom(), Behind :: [node()]) -> [reason()].
 reasons(Name, Behind) ->
-    Importing = [Node || #{member := {_, Node}, is_synchronized := false} <- imported(Name)],
-    case {holt_release:blockers(Name), lists:usort(Behind ++ Importing)} of
+    case {holt_release:blockers(Name), lists:usort(Behind)} of
         {[], []} -> of_vote(Name);
         {[], Nodes} -> [{not_synchronized, Name, Nodes}];
         {TooOld, _} -> [{release_too_old, Node} || Node <- TooOld]
@@ -34,18 +33,12 @@ of_vote(Name) ->
         {invalid, _} -> [{restarting, Name}]
     end.
 
-%% @doc Returns the members of these actors and those of release 0.1.0, and whether this node has
-%% the data of each.  A call-only peer neither counts nor is waited for, so it is left out.
--spec members(Instance :: atom(), [holt_view:actor()]) -> [member()].
-members(Name, Actors) ->
-    Replicated = [
+%% @doc Returns the members of these actors, and whether this node has the data of each.  A
+%% call-only peer neither counts nor is waited for, so it is left out.
+-spec members([holt_view:actor()]) -> [member()].
+members(Actors) ->
+    [
         #{member => Member, sight => Sight, is_synchronized => holt_view:is_synchronized(Actor)}
      || #{member := Member, sight := Sight, actor := Id} = Actor <- Actors,
         Sight =:= self orelse not holt_actor:is_call_only(Id)
-    ],
-    Replicated ++ imported(Name).
-
--spec imported(Instance :: atom()) -> [member()].
-imported(Name) ->
-    {Old, IsImported} = holt_legacy_status:read(Name),
-    [#{member => Member, sight => connected, is_synchronized => IsImported} || Member <- Old].
+    ].

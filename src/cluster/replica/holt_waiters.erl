@@ -260,7 +260,7 @@ is_met({ready, _Ready}, _Now, #{is_probing := true}) ->
 is_met({ready, Ready}, Now, #{name := Name} = Surroundings) ->
     case holt_replica_readiness:reasons(Name, []) of
         [] ->
-            Members = holt_replica_readiness:members(Name, holt_view:all(Name)),
+            Members = holt_replica_readiness:members(holt_view:all(Name)),
             Holds = fun({What, Value}) -> is_ready(What, Value, Now, Members, Surroundings) end,
             lists:all(Holds, maps:to_list(Ready));
         [_ | _] ->

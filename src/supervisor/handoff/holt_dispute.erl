@@ -371,7 +371,7 @@ await_stale({{Registry, Key, Holder} = Refusal, _How}) when node(Holder) =/= nod
 await_stale(_Dispute) ->
     false.
 
-%% A registry of release 0.1.0 does not know the question.
+%% An old daemon does not know the question.
 -spec ask({atom(), term(), pid()}) -> description() | unreachable.
 ask({_Registry, _Key, Pid}) when node(Pid) =:= node() ->
     describe(Pid);

@@ -57,7 +57,7 @@ is_booting() ->
     end.
 
 %% @doc Returns the other nodes that run an instance.  Those that are stopping come last, and those
-%% that may run release 0.1.0 before them.  A refused node would not understand the requests.
+%% that have not greeted before them.  A refused node would not understand the requests.
 -spec nodes(Instance :: atom()) -> [node()].
 nodes(Instance) ->
     Ranked = [

@@ -32,7 +32,8 @@ clear(Registry, {Peer, Node} = Member, Deadline) ->
             none;
         Remote ->
             Resolved = resolve_all(pairs(Node), Member, Remote, Deadline),
-            ok = delegate(supervisors(Remote) -- Resolved, admitted(Registry), Member, Deadline),
+            Theirs = Remote(?MODULE, supervisors, []),
+            ok = delegate(Theirs -- Resolved, admitted(Registry), Member, Deadline),
             Remote(holt_nif, version, [Peer])
     end.
 
@@ -41,15 +42,6 @@ clear(Registry, {Peer, Node} = Member, Deadline) ->
 admitted(Registry) ->
     Shown = [Actor || #{shown := true} = Actor <- holt_view:others(Registry)],
     [Node || Node <- holt_view:nodes(Shown), lists:member(Node, nodes())].
-
-%% A node of release 0.1.0 is a member of registries during an import, and lacks this module.
--spec supervisors(remote()) -> [atom()].
-supervisors(Remote) ->
-    try
-        Remote(?MODULE, supervisors, [])
-    catch
-        exit:{failed, Reason} when element(1, Reason) =:= exception -> []
-    end.
 
 %% A node may run the registry without the supervisor.  It asks other nodes until one runs it.
 -spec delegate(Supervisors :: [atom()], [node()], holt_nif:member(), Deadline) -> ok when
@@ -60,7 +52,7 @@ delegate([_ | _] = Supervisors, [Node | Nodes], Member, Deadline) ->
         try
             holt_remote:rpc(Node, ?MODULE, clear_here, [Supervisors, Member, Ms], Ms)
         catch
-            exit:_EarlierReleaseOrNoConnection -> []
+            exit:_NoConnection -> []
         end,
     delegate(Supervisors -- Resolved, Nodes, Member, Deadline);
 delegate(_Supervisors, _Nodes, _Member, _Deadline) ->

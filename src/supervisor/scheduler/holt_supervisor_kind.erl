@@ -34,8 +34,8 @@ handle({effect, {news, What, Member, _, _, _}}, Name) when What =:= up; What =:=
     {holt_admission:arrived(Name, Member, fun holt_provisional:await_peer/3), Name};
 handle({silent, Node}, Name) ->
     {holt_courier:node_silent(Name, Node), Name};
-handle(Event, Name) ->
-    holt_legacy:handle(Event, Name, Name).
+handle(_Event, _Name) ->
+    unknown.
 
 -spec members_changed(Name :: atom(), holt_members:members(), holt_members:members()) -> ok.
 members_changed(Name, Before, Members) ->

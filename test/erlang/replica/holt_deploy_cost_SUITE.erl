@@ -71,7 +71,7 @@ join_repeats_no_work_per_instance(_Config) ->
     await_members(Nodes, [first]),
     Start = fun(Sup) -> {ok, _} = supervisor:start_child(holt_test_app, sup(Sup)) end,
     ok = call(Old, lists, foreach, [Start, ?SUPERVISORS]),
-    Work = [{holt_legacy, replica, 1}, {holt_bell, want, 3}],
+    Work = [{holt_remote, serve, 2}, {holt_bell, want, 3}],
     Look = {holt_telemetry, tell_refused, 1},
     ok = call(Old, ?MODULE, start_counting, [[Look | Work]]),
     ok = call(Joiner, lists, foreach, [Start, ?SUPERVISORS]),
