@@ -490,7 +490,7 @@ reindex(Module) ->
 %% @doc Stores every older state in the current version. After `ok', `migrate/2' can be removed.
 %%
 %% <b>This ends the way back:</b> older code refuses these states. It returns
-%% `{error, {older_members, Nodes}}' while a hosting member has an older `version', runs holt 0.6.0
+%% `{error, {older_members, Nodes}}' while a hosting member has an older `version'
 %% or does not answer.
 %%
 %% It runs `migrate/2' in a short-lived process for each state, with `load/1' and `index/1' if the

@@ -527,7 +527,7 @@ defmodule Holt.Entity do
   Stores every older state in the current version. After `:ok`, `c:migrate/2` can be removed.
 
   **This ends the way back:** older code refuses these states. It returns
-  `{:error, {:older_members, nodes}}` while a hosting member has an older `version`, runs holt 0.6.0
+  `{:error, {:older_members, nodes}}` while a hosting member has an older `version`
   or does not answer.
 
   It runs `c:migrate/2` in a short-lived process for each state, with `c:load/1` and `index/1` if

@@ -24,7 +24,7 @@ pass_on(Queues) ->
     PassOn = fun(Name, Own) -> pass_on(Own, holt_elsewhere:nodes(Name)) end,
     maps:foreach(PassOn, maps:groups_from_list(Instance, Queues)).
 
-%% A chunk that fails may have been cast in part, so it goes to no other node.
+%% A chunk that fails may have arrived, so it goes to no other node.
 -spec pass_on(queues(), [node()]) -> ok.
 pass_on([], _Nodes) ->
     ok;
@@ -32,7 +32,7 @@ pass_on(Queues, []) ->
     drop(Queues, node_stops);
 pass_on(Queues, [Node | Others] = Nodes) ->
     {Chunk, Rest} = chunk(Queues, ?CHUNK_BYTES, []),
-    try hand_over(Node, Chunk) of
+    try holt_remote:rpc(Node, holt_outbox, inherit, [Chunk], ?CHUNK_MS) of
         _ -> pass_on(Rest, Nodes)
     catch
         exit:Reason ->
@@ -45,21 +45,6 @@ chunk([{_, Bytes, _} = Queue | Queues], Room, Chunk) when Room > 0 ->
     chunk(Queues, Room - Bytes, [Queue | Chunk]);
 chunk(Queues, _Room, Chunk) ->
     {Chunk, Queues}.
-
--spec hand_over(node(), queues()) -> term().
-hand_over(Node, Chunk) ->
-    case holt_release:is_before(Node, 7) of
-        true -> recast(Node, Chunk);
-        false -> holt_remote:rpc(Node, holt_outbox, inherit, [Chunk], ?CHUNK_MS)
-    end.
-
-%% A process there casts them anew through the public functions.
--spec recast(node(), queues()) -> term().
-recast(Node, Chunk) ->
-    Calls = [Kind:recast(To, Cast) || {{Kind, To}, _, Casts} <- Chunk, {Cast, _} <- Casts],
-    {Modules, Functions, Arguments} = lists:unzip3(Calls),
-    Each = [fun erlang:apply/3, Modules, Functions, Arguments],
-    holt_remote:rpc(Node, lists, zipwith3, Each, ?CHUNK_MS).
 
 -spec drop(queues(), Why :: term()) -> ok.
 drop(Queues, Why) ->

@@ -53,9 +53,6 @@
 -callback is_outage(Address :: term(), Why :: term()) -> boolean().
 %% Returns the instance that the target belongs to.
 -callback instance(Address :: term()) -> atom().
-%% Returns a function call that makes the same cast on another node.  That node may run the last
-%% release.
--callback recast(Address :: term(), Cast :: term()) -> {module(), atom(), [term()]}.
 %% Logs that casts were given up.
 -callback dropped(Address :: term(), Count :: pos_integer(), Why :: term()) -> ok.
 %% For a target that acknowledges casts: logs what a stopping node gives up of one instance.

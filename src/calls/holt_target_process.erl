@@ -12,7 +12,7 @@
 
 -export([call/3, call_request/1, choose/3]).
 -export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
--export([confirms_casts/0, cast_request/2, is_moving/1, instance/1, recast/2, dropped/3]).
+-export([confirms_casts/0, cast_request/2, is_moving/1, instance/1, dropped/3]).
 
 -include_lib("kernel/include/logger.hrl").
 
@@ -283,10 +283,6 @@ is_moving({named, Sup, Registry, Name}) ->
 -spec instance(address()) -> atom().
 instance(Address) ->
     element(2, Address).
-
--spec recast(address(), term()) -> {module(), atom(), [term()]}.
-recast({named, _Sup, Registry, Name}, Message) ->
-    {holt_names, send, [Registry, Name, Message]}.
 
 -spec dropped(address(), pos_integer(), term()) -> ok.
 dropped({named, Sup, Registry, Name}, Count, _Why) ->

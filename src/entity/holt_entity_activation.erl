@@ -141,10 +141,9 @@ check(_Plan, _Config, _Skipped) ->
 start({_, Node}, #{name := Type}, Id, Check, _Attempts, Deadline) when Node =:= node() ->
     spawn_on(Node, Type, Id, Check, none, Deadline);
 start({_, Node}, #{name := Type}, Id, Check, Attempts, Deadline) ->
-    case {holt_remote:is_linked(Node), holt_release:is_before(Node, 7)} of
-        {true, false} -> spawn_on(Node, Type, Id, Check, call_ms(Attempts, Deadline), Deadline);
-        {true, true} -> spawn_on_older(Node, Type, Id, Check, Deadline);
-        {false, _} -> closed
+    case holt_remote:is_linked(Node) of
+        true -> spawn_on(Node, Type, Id, Check, call_ms(Attempts, Deadline), Deadline);
+        false -> closed
     end.
 
 -spec call_ms(attempts(), holt_deadline:deadline()) -> holt_entity_server:call_ms().
@@ -161,13 +160,6 @@ spawn_on(Node, Type, Id, Check, CallMs, Deadline) ->
     Request = spawn_request(Node, holt_entity_server, activate, Arguments, options(Tag)),
     await_answer(Tag, Request, Node, Deadline).
 
--spec spawn_on_older(node(), module(), term(), holt_entity_gate:check(), integer()) -> answer().
-spawn_on_older(Node, Type, Id, Check, Deadline) ->
-    Alias = alias([reply]),
-    Arguments = [Type, Id, Check, Alias],
-    Request = spawn_request(Node, holt_entity_server, activate, Arguments, options(Alias)),
-    await_answer(Alias, Request, Node, Deadline).
-
 -spec options(Tag :: reference()) -> [tuple()].
 options(Tag) ->
     [{monitor, [{tag, Tag}]}, {reply_tag, Tag}, {reply, error_only}].
@@ -177,7 +169,6 @@ options(Tag) ->
 await_answer(Tag, Request, Node, Deadline) ->
     receive
         {Tag, _, process, _, {answer, Answer}} -> reachable(Answer);
-        {Tag, Answer} -> abandon(Tag, Request, reachable(Answer));
         {Tag, _, error, system_limit} -> abandon(Tag, Request, {error, system_limit});
         {Tag, _, error, _NoConnection} -> abandon(Tag, Request, closed);
         {Tag, _, process, _, _Exit} -> abandon(Tag, Request, closed)
@@ -192,14 +183,12 @@ await_answer(Tag, Request, Node, Deadline) ->
 -spec abandon(Tag :: reference(), Request :: reference(), answer()) -> answer().
 abandon(Tag, Request, Answer) ->
     _ = spawn_request_abandon(Request) orelse demonitor(Request),
-    _ = unalias(Tag),
     ok = flush(Tag),
     Answer.
 
 -spec flush(Tag :: reference()) -> ok.
 flush(Tag) ->
     receive
-        {Tag, _} -> flush(Tag);
         {Tag, _, _, _} -> flush(Tag);
         {Tag, _, _, _, _} -> flush(Tag)
     after 0 -> ok
@@ -295,8 +284,7 @@ older_members(Type, Version, Deadline) ->
     Nodes = [Node || {_, Node} <- Members],
     Ms = min(?ASK_MS, holt_deadline:left(Deadline)),
     Answers = holt_remote:multicall(Nodes, holt_entity_config, find, [Type], Ms),
-    CanOpen = fun(Own) -> holt_entity_row:can_open(Own, Version) end,
-    case [Node || {Node, {ok, #{version := Own}}} <- Answers, CanOpen(Own)] of
+    case [Node || {Node, {ok, #{version := Own}}} <- Answers, Own >= Version] of
         [] -> all;
         Able -> [Member || {_, Node} = Member <- Members, not lists:member(Node, Able)]
     end.

@@ -272,13 +272,11 @@ wake(#{name := Name} = Config, {Due, Key} = Row, How) ->
             holt_entity_log:alarm_failed(Name, Id, unnamed, Why, Figures)
     end.
 
-%% Release 0.6.0 takes `tend' for an audit.  It delivers its casts then, and does nothing else.
 -spec ask(wake | tend, holt_entity_outbox:address()) -> holt_target:result().
 ask(wake, Entity) ->
     holt_target_entity:deliver(Entity, wake, ?WAKE_MS);
 ask(tend, Entity) ->
     case holt_target_entity:deliver(Entity, holt_entity_protocol:audit(tend), ?WAKE_MS) of
-        {ok, {_Pid, confirmed}} -> {ok, {queued, true}};
         {ok, {_Pid, Answer}} -> {ok, Answer};
         Failure -> Failure
     end.

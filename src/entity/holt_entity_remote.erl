@@ -1,10 +1,10 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Has a hosting node read a type's store for a call-only node, which runs no store of its
-%% own.  It calls the public function there, so that node may run release 0.6.0.
+%% own.
 -module(holt_entity_remote).
 
--export([read/3, hosts/1, is_older_release/1]).
+-export([read/3, hosts/1]).
 
 %% @doc Applies a function of {@link holt_entity} to the type and these arguments.  The function
 %% has to be safe to repeat: if a node stops meanwhile, the next one is asked.
@@ -36,17 +36,11 @@ ask([Node | Others], Function, [Type | _] = Arguments) ->
         [{ok, Result}] ->
             {ok, Result};
         [{error, Failure}] ->
-            case {is_older_release(Failure), lists:member(Node, holt_elsewhere:running(Type))} of
-                {true, _} when Others =:= [] -> {exit, {older_members, [Node]}};
-                {false, true} -> failed(Failure);
-                _OlderOrStopped -> ask(Others, Function, Arguments)
+            case lists:member(Node, holt_elsewhere:running(Type)) of
+                true -> failed(Failure);
+                false -> ask(Others, Function, Arguments)
             end
     end.
-
-%% @doc Returns whether a remote call has failed because the node lacks the function.
--spec is_older_release(Failure :: term()) -> boolean().
-is_older_release({failed, {exception, undef, _Stack}}) -> true;
-is_older_release(_Failure) -> false.
 
 %% The stack trace of a `badarg' has the description of the wrong argument.
 -spec failed(Failure :: term()) -> holt_target:result().

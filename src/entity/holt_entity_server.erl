@@ -111,7 +111,8 @@ finish_saves(Pid) ->
 activate(Name, Id, Check, Caller, CallMs) ->
     exit({answer, spawn_entity([Name, Id, Check, Caller, CallMs, self()])}).
 
-%% @doc Like {@link activate/5} for release 0.6.0, which takes the answer as a message.
+%% @doc Like {@link activate/5} with the answer as a message.  Release 0.7.0 calls this on a node
+%% that has not greeted it.
 -spec activate(module(), Id :: term(), holt_entity_gate:check(), Caller :: reference()) -> ok.
 activate(Name, Id, Check, Caller) ->
     Caller ! {Caller, spawn_entity([Name, Id, Check, node(Caller), none, self()])},

@@ -32,7 +32,7 @@ add(#{stored := Stored}, Counts) ->
 
 %% @doc Returns those of the ids that have a process, if all hosting members have one version and
 %% that is not below the given one.  A member that is leaving counts, because it may still save.
-%% One that runs release 0.6.0, or stays silent, counts as older.
+%% One that stays silent counts as older.
 -spec survey(config(), Ids :: [term()]) -> survey().
 survey(#{supervisor := Sup} = Config, Ids) ->
     ok = holt_orders:await_ready(Sup),
@@ -57,7 +57,7 @@ survey(#{name := Type, supervisor := Sup, version := Own} = Config, Ids, Deadlin
 
 -spec is_silent({node(), {ok | error, term()}}) -> boolean().
 is_silent({_Node, {ok, _}}) -> false;
-is_silent({_Node, {error, Failure}}) -> not holt_entity_remote:is_older_release(Failure).
+is_silent({_Node, {error, _}}) -> true.
 
 %% @private
 %% Names travel in batches, so only an entity's own node is sure to know of it.

@@ -11,11 +11,9 @@
 -export([request/4, request/5, deliver/3, offer/3, return_ticket/2, abandon/2, await_exit/4]).
 -export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
 -export([confirms_casts/0, cast_request/2, is_moving/1, instance/1]).
--export([is_outage/2, recast/2, dropped/3, dropped_in_stop/2]).
+-export([is_outage/2, dropped/3, dropped_in_stop/2]).
 
 -export_type([options/0, receipt/0]).
-
--include("../calls/core/holt_outbox.hrl").
 
 -type address() :: {Type :: module(), Id :: term()}.
 -type options() :: #{
@@ -469,10 +467,6 @@ may_be_of_row({store_error, Reason}, #{store := Store}) ->
     end;
 may_be_of_row(_Why, _Config) ->
     false.
-
--spec recast(address(), term()) -> {module(), atom(), [term()]}.
-recast(Entity, {?REPEAT, _, _} = Repeat) -> {holt_outbox, send, [{?MODULE, Entity}, Repeat]};
-recast({Type, Id}, Message) -> {holt_entity, cast, [Type, Id, Message]}.
 
 %% An entity logs its own crash.
 -spec dropped(address(), pos_integer(), term()) -> ok.

@@ -8,7 +8,7 @@
 
 -export([find/1, is_elsewhere/1]).
 -export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
--export([confirms_casts/0, cast_request/2, is_moving/1, instance/1, recast/2, dropped/3]).
+-export([confirms_casts/0, cast_request/2, is_moving/1, instance/1, dropped/3]).
 
 -include_lib("kernel/include/logger.hrl").
 
@@ -125,10 +125,6 @@ instance(Id) ->
         #{name := Name} -> Name;
         none -> none
     end.
-
--spec recast(Id :: term(), term()) -> {module(), atom(), [term()]}.
-recast(Id, Message) ->
-    {holt_outbox, send, [{?MODULE, Id}, Message]}.
 
 -spec dropped(Id :: term(), pos_integer(), term()) -> ok.
 dropped(Id, Count, _Why) ->

@@ -70,7 +70,7 @@ by_subject(Check, Subjects, Replies) ->
     Of = fun(Subject) -> [{Node, Check(said(Subject, Reply))} || {Node, Reply} <- Replies] end,
     maps:from_list([{Subject, Of(Subject)} || Subject <- Subjects]).
 
-%% The call fails on a node without holt, or with release 0.6.0.
+%% The call fails on a node without holt, or with a refused release.
 -spec said(subject(), holt_remote:answer()) -> term().
 said(Subject, {ok, #{} = Reply}) -> maps:get(Subject, Reply, none);
 said(_Subject, {error, {failed, _}}) -> none;

@@ -132,14 +132,6 @@
 /* True in the build of that mutant only. */
 #define holt_mutant(name) (HOLT_MUTANT == HOLT_MUTANT_##name)
 
-/* A fault that release 0.6.0 has.  The simulator plants all of those in single
- * replicas, to mix members of that release with current ones. */
-#ifdef HOLT_VERIFY
-#define holt_lacks_fix(replica, name) (holt_mutant(name) || (replica)->is_0_6_0)
-#else
-#define holt_lacks_fix(replica, name) ((void)(replica), holt_mutant(name))
-#endif
-
 #define HOLT_MUTANT_NUMBER(number, name, text) HOLT_MUTANT_##name = number,
 enum holt_mutant_number {
   HOLT_MUTANTS(HOLT_MUTANT_NUMBER) HOLT_MUTANT_NONE = 0

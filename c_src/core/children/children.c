@@ -447,8 +447,7 @@ is_later_takeover(const struct holt_replica *replica,
   return !holt_claim_is_confirmed(&own) && other.former != 0 &&
          other.basis == own.basis && other.epoch >= own.epoch &&
          holt_claim_leads(&other) == holt_claim_leads(&own) &&
-         rival->stamp > entry->stamp &&
-         !holt_lacks_fix(replica, TAKEOVER_SWAPS);
+         rival->stamp > entry->stamp && !holt_mutant(TAKEOVER_SWAPS);
 }
 
 /* An owner clears away the claims that it has beaten, and restores its own if a

@@ -49,7 +49,7 @@ meet_first(struct holt_replica *replica, const struct holt_peer *peer)
   struct holt_exposure *const exposure = exposure_of(replica);
   uint64_t stamp = 0;
   bool needs_check = true;
-  if (holt_lacks_fix(replica, MEETING_HEALS)) {
+  if (holt_mutant(MEETING_HEALS)) {
     needs_check = peer->stranger == HOLT_STRANGER_OLDER;
   } else if (is_new(replica, peer)) {
     stamp = replica->clock.last;
@@ -107,7 +107,7 @@ holt__exposure_look(struct holt_replica *replica)
   /* A clock that has run ahead alone falls back at the first meeting. */
   exposure_of(replica)->alone_stamp =
     holt_earlier(exposure_of(replica)->alone_stamp, replica->clock.last);
-  if (!children->minority || holt_lacks_fix(replica, TAKEOVER_SWAPS)) {
+  if (!children->minority || holt_mutant(TAKEOVER_SWAPS)) {
     exposure_of(replica)->shared_stamp = 0;
     return;
   }

@@ -65,7 +65,7 @@ holt__settling_woke(struct holt_replica *replica)
   holt__settling_was_cut_off(replica);
   settling_of(replica)->outvoted = is_required(replica);
   settling_of(replica)->woken =
-    is_required(replica) && !holt_lacks_fix(replica, WOKEN_WRITES);
+    is_required(replica) && !holt_mutant(WOKEN_WRITES);
 }
 
 void

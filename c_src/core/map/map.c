@@ -185,11 +185,10 @@ holt_map_scan(const struct holt_replica *replica, uint64_t cursor,
 /* A hash of a key's value, or else of its dot, as a nonzero number that is
  * small for a host. */
 static uint64_t
-mark_of(const struct holt_replica *replica, const struct holt_view *view)
+mark_of(const struct holt_view *view)
 {
   static const struct holt_hash_seed seed = { .k0 = 1, .k1 = 0 };
-  if (view->value_size > HOLT_COMPARED_BYTES_MAX ||
-      holt_lacks_fix(replica, EQUAL_MISSED)) {
+  if (view->value_size > HOLT_COMPARED_BYTES_MAX || holt_mutant(EQUAL_MISSED)) {
     return holt_hash_mix2(&seed, view->actor, view->seq) >> 6 | 1;
   }
   return holt_hash_bytes(&seed, view->value, view->value_size) >> 6 | 1;
@@ -203,8 +202,7 @@ holt_map_mark(const struct holt_replica *replica, const uint8_t *key,
   if (key == NULL) {
     return holt_map_of(replica)->peer_changes;
   }
-  return holt_map_get(replica, key, key_size, &view) ? mark_of(replica, &view)
-                                                     : 0;
+  return holt_map_get(replica, key, key_size, &view) ? mark_of(&view) : 0;
 }
 
 bool

@@ -463,7 +463,7 @@ changes_value(const struct holt_replica *replica, const struct update *update)
   const struct holt_map_entry *const now =
     holt__map_winner(replica, &update->after);
   if (before == now || before == NULL || now == NULL ||
-      holt_lacks_fix(replica, EQUAL_MISSED)) {
+      holt_mutant(EQUAL_MISSED)) {
     return before != now;
   }
   return before->value_size != now->value_size ||

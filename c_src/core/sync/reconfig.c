@@ -186,8 +186,7 @@ holt__reconfig_init(struct holt_replica *replica, uint64_t started_ms)
   replica->voting = (struct holt_voting){ .started_ms = started_ms };
   /* Members without a vote found no cluster, and their links rest only while
    * their states are equal. */
-  if (holt_actor_may_vote(replica->self->id) &&
-      !holt_lacks_fix(replica, MEETING_HEALS)) {
+  if (holt_actor_may_vote(replica->self->id) && !holt_mutant(MEETING_HEALS)) {
     replica->voting.term.founded_ms = started_ms;
   }
   holt__reconfig_changed(replica);
@@ -321,8 +320,8 @@ propose(struct holt_replica *replica)
   return true;
 }
 
-/* Release 0.6.0 reports no start, and so is left to found the cluster.  If it
- * adopted the set of its successor, it would take that for a healed
+/* A daemon before 0.7.0 reports no start, and so is left to found the cluster.
+ * If it adopted the set of its successor, it would take that for a healed
  * netsplit. */
 static bool
 founds_first(const struct holt_replica *replica, const struct holt_peer *peer)
@@ -604,7 +603,7 @@ note_arrival(struct holt_replica *replica, struct holt_peer *peer,
   } else if (holt__has_vote(set, actor->name_hash)) {
     if (set->voters[holt__voter_find(set, actor->name_hash)].actor ==
           actor->id ||
-        holt_lacks_fix(replica, MEETING_HEALS)) {
+        holt_mutant(MEETING_HEALS)) {
       voting->met_other_side = true;
     } else {
       peer->stranger = HOLT_STRANGER_RESTARTED;

@@ -151,7 +151,6 @@ struct holt_replica {
   struct holt_voting voting;
   struct holt_stillness stillness;
   uint32_t linger_ms;
-  bool is_0_6_0; /* Only in the simulator: see holt_lacks_fix(). */
 };
 
 static inline uint64_t

@@ -44,9 +44,6 @@ defmodule Holt.LiveDashboard.Lookup do
   defp answer({:ok, {:error, why}}, _source, _node),
     do: {:unknown, "Unknown, because its row cannot be read. #{Reason.of_entity(why)}"}
 
-  defp answer({:error, :undef}, _source, node),
-    do: {:unknown, "Unknown: #{node} runs holt 0.6. Select another node."}
-
   defp answer({:error, why}, source, _node),
     do: {:unknown, "No answer from #{source}: #{show(why)}"}
 
@@ -136,7 +133,7 @@ defmodule Holt.LiveDashboard.Lookup do
     for %{node: node, state: state} <- status.nodes,
         state in [:up, :no_answer, :suspect, :indirect],
         not is_map_key(answers, node),
-        do: "#{node} does not answer or runs holt 0.6. Its casts and failures are missing here."
+        do: "#{node} does not answer. Its casts and failures are missing here."
   end
 
   ## The sections

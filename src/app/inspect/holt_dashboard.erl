@@ -83,8 +83,7 @@ read([Node | Others], Entity, Limit) ->
     case holt_remote:multicall([Node], holt_entity_facts, stored, [Entity, Limit], ?ASK_MS) of
         [{_, {ok, Stored}}] -> Stored;
         [{_, {error, timeout}}] -> {error, {store_error, timeout}};
-        [{_, {error, _OlderOrStopped}}] when Others =/= [] -> read(Others, Entity, Limit);
-        [{_, {error, {failed, {exception, undef, _}}}}] -> {error, {older_members, [Node]}};
+        [{_, {error, _Stopped}}] when Others =/= [] -> read(Others, Entity, Limit);
         [{_, {error, _Stopped}}] -> {error, no_hosting_node}
     end.
 

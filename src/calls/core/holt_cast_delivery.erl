@@ -184,9 +184,6 @@ judge({alive, Why}, _Now, #delivery{retries = Retries} = Delivery) ->
         true when Retries < ?RETRIES_MAX -> keep(Why, Delivery#delivery{retries = Retries + 1});
         true -> drop(Why, Delivery)
     end;
-%% Their handlers have run, and only a ticket takes their request ids to a node of 0.6.0.
-judge({recalled, Why}, _Now, Delivery) when Why =:= fenced; element(1, Why) =:= store_error ->
-    keep({outcome_unknown, Why}, Delivery);
 judge({recalled, Why}, _Now, Delivery) ->
     keep(Why, Delivery);
 judge({failed, Why}, _Now, Delivery) ->

@@ -37,8 +37,7 @@
     whereis := fun((holt_store:key()) -> Process :: term())
 }.
 %% `parked': an alarm waits for a turn.  `waiting': casts do.  `paused': an alarm has failed, and
-%% the row has been saved with this time.  Release 0.6.0 knows `later', and takes the rest for
-%% `done'.
+%% the row has been saved with this time.
 -type answer() ::
     done
     | {later, AlarmMs :: timeout()}

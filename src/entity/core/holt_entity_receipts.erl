@@ -33,7 +33,7 @@ find({Deadline, _} = Ticket, #{receipts := Receipts, horizon := Horizon, inbox :
     end.
 
 %% @doc Adds receipts, and removes those that have expired.  The horizon stays before the deadline
-%% of a ticket that is waiting, since release 0.6.0 would otherwise refuse its repeat.
+%% of a ticket that is waiting, since a later batch from its node would otherwise expire it.
 -spec add(receipts(), UnixMs :: integer(), Waiting :: integer() | none, row()) -> row().
 add(New, Now, Waiting, #{receipts := Old, horizon := Horizon, inbox := Inbox} = Row) ->
     Limit = min(Now - ?SKEW_MS, Waiting),

@@ -11,8 +11,7 @@
 
 -export_type([history/0, verdict/0]).
 
-%% A rejection that leaves the outcome unknown is repeated so often.  The repeat may find a receipt,
-%% and release 0.6.0 also gives that answer to the casts behind a rejected change.
+%% A rejection that leaves the outcome unknown is repeated so often.  The repeat may find a receipt.
 -define(UNSURE_REJECTIONS_MAX, 2).
 
 %% The last failure, and whether any attempt may have been stored.

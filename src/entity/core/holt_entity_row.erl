@@ -39,7 +39,6 @@
 -module(holt_entity_row).
 
 -export([blank/1, placeholder/0, encode/1, decode/1, without_casts/1]).
--export([can_open/2]).
 
 -export_type([row/0, ticket/0, receipt/0, marks/0]).
 
@@ -95,12 +94,6 @@ placeholder() ->
 -spec without_casts(row()) -> row().
 without_casts(Row) ->
     Row#{outbox := holt_entity_outbox:new(), inbox := holt_entity_inbox:new()}.
-
-%% @doc Returns whether a node that states one version opens a row that was refused for another.
-%% Release 0.6.0 adds 10^20 to the version that it states for a type with named alarms.
--spec can_open(Own :: non_neg_integer(), Stored :: non_neg_integer()) -> boolean().
-can_open(Own, Stored) ->
-    Own rem ?ALARMS_VERSION >= Stored.
 
 -spec encode(row()) -> binary().
 encode(#{horizon := Horizon} = Row) ->

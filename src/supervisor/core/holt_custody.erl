@@ -23,8 +23,7 @@
 -define(HISTORY_MAX, 16).
 -define(WAITING_MAX, 8).
 
-%% A pair says that no receipt is due.  A stored record may have one, and release 0.6.0 makes one
-%% while a connected member has yet to greet it.
+%% A pair says that no receipt is due.  A stored record may have one.
 -type token() :: integer() | {node(), integer()}.
 %% The newest first.
 -type history() :: [token()].

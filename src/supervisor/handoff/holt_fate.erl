@@ -79,7 +79,7 @@ beaten(Pids) ->
         #{pid := Rival, winner := false, standby := false} <- Claims
     ].
 
-%% @doc Returns whether a holder is about to exit.  A member of release 0.6.0 reports no fate.
+%% @doc Returns whether a holder is about to exit.
 -spec is_leaving(fate() | term(), Beaten :: [pid()]) -> boolean().
 is_leaving(leaving, _Beaten) ->
     true;

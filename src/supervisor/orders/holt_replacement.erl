@@ -9,8 +9,7 @@
 %% child's keeper is then asked to yield: it hands out its state, and starts nothing for as long as
 %% the asking process lives.  That process repeats the start, and on success stops the old child.
 %%
-%% A keeper serves one replacement at a time, so of concurrent ones only one succeeds.  A keeper of
-%% release 0.6.0 refuses both requests, and its child stays.
+%% A keeper serves one replacement at a time, so of concurrent ones only one succeeds.
 -module(holt_replacement).
 
 -export([by_id/3, by_name/4]).

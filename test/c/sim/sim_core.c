@@ -508,10 +508,3 @@ sim_core_refused(struct holt_replica *replica,
 {
   holt_replica_refused(replica, header, HOLT_HEADER_BYTES, error);
 }
-
-void
-sim_core_downgrade(struct holt_replica *replica)
-{
-  replica->is_0_6_0 = true;
-  holt__reconfig_init(replica, 0);
-}

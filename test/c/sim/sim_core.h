@@ -104,9 +104,6 @@ uint64_t sim_core_number_in(const uint8_t *bytes, size_t size);
 bool sim_core_header(const struct holt_replica *replica, uint32_t peer,
                      uint8_t header[HOLT_HEADER_BYTES]);
 
-/* Makes a new replica behave as one of release 0.6.0. */
-void sim_core_downgrade(struct holt_replica *replica);
-
 uint64_t sim_core_version(const struct holt_replica *replica);
 size_t sim_core_actors(const struct holt_replica *replica);
 size_t sim_core_peers(const struct holt_replica *replica);

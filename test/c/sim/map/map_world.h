@@ -158,7 +158,6 @@ struct split_options {
   bool keeps_oldest;
   bool saves_on_stop;
   bool has_daemon;      /* The last node runs no children, as holtd. */
-  unsigned old_percent; /* Of the nodes behave as release 0.6.0. */
   unsigned settings;    /* A node writes one of so many values at its boot. */
   uint64_t host_max_ms; /* So long a host may take for a step of settling. */
 };

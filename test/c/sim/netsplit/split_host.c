@@ -619,11 +619,6 @@ begin(struct map_world *world, unsigned at)
   holt_children_balance(supervisor, world->options.children.balance);
   holt_replica_await_settled(supervisor, SPLIT_ADMISSION_MS);
   split_sides_begin(world, at);
-  if (map_percent(world, world->options.split.old_percent)) {
-    map_trace(world, "n%u behaves as 0.6.0", at);
-    sim_core_downgrade(supervisor);
-    sim_core_downgrade(split_replica(world, at, SPLIT_MAP));
-  }
   if (split_is_daemon(world, at)) {
     const struct holt_time now = map_time(world, at);
     (void)holt_children_weigh(supervisor, &now, 0);

@@ -10,9 +10,7 @@
  *     disconnect                       those from before, unless outvoted
  *     freeze                           the successors, with all their writes
  *     turmoil                          none; it leaves a history for the others
- *
- * Some members behave as release 0.6.0.  The rules do not cover the faults that
- * it has by itself. */
+ */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -38,14 +36,13 @@ bit(unsigned at)
   return UINT32_C(1) << at;
 }
 
-/* The nodes that are up, and those of them that behave as 0.6.0. */
+/* The nodes that are up. */
 static uint32_t
-members(const struct map_world *world, bool only_old)
+members(const struct map_world *world)
 {
   uint32_t nodes = 0;
   for (unsigned at = 0; at < NODES; at++) {
-    if (map_is_up(world, at) &&
-        (!only_old || world->nodes[at].replica->is_0_6_0)) {
+    if (map_is_up(world, at)) {
       nodes |= bit(at);
     }
   }
@@ -68,13 +65,13 @@ pick(const struct map_world *world, uint32_t nodes, unsigned at)
 static unsigned
 pick_host(const struct map_world *world, unsigned at)
 {
-  return pick(world, members(world, false), at);
+  return pick(world, members(world), at);
 }
 
 static unsigned
 pick_other(const struct map_world *world, unsigned at)
 {
-  return pick(world, members(world, false) & ~bit(at), at);
+  return pick(world, members(world) & ~bit(at), at);
 }
 
 static struct expected
@@ -145,14 +142,13 @@ play_work(struct map_world *world, const struct map_step *step)
   split_rest(world);
 }
 
-/* A node that is slow to find its peers may start a child first.  One of 0.6.0
- * reports no age, and would then count as having run alone for long. */
+/* A node that is slow to find its peers may start a child first. */
 static void
 boot(struct map_world *world, unsigned at, const struct map_step *step)
 {
   const struct expected running = running_on(world, UINT32_MAX);
   (void)map_start(world, at);
-  if (step->number % 3 == 0 && !world->nodes[at].replica->is_0_6_0) {
+  if (step->number % 3 == 0) {
     map_run(world, 200);
     if (running.numbers[step->key] == 0) {
       split_start(world, at, step->key, true);
@@ -165,17 +161,13 @@ boot(struct map_world *world, unsigned at, const struct map_step *step)
 static bool
 join(struct map_world *world, const struct map_step *step)
 {
-  uint32_t covered = members(world, false);
+  const uint32_t covered = members(world);
   const unsigned caller = pick_host(world, step->at);
   const unsigned at = pick(world, ~covered, step->other);
   if (at == NODES) {
     return false;
   }
   boot(world, at, step);
-  if (world->nodes[at].replica->is_0_6_0 ||
-      !holt__has_majority(world->nodes[caller].replica)) {
-    covered &= ~members(world, true);
-  }
   const struct expected before = running_on(world, covered);
   split_of(world)->faultless = covered;
   map_heal_all(world);
@@ -187,7 +179,7 @@ join(struct map_world *world, const struct map_step *step)
 static void
 play_join(struct map_world *world, const struct map_step *step)
 {
-  if (__builtin_popcount(members(world, false)) < (int)NODES - 1) {
+  if (__builtin_popcount(members(world)) < (int)NODES - 1) {
     (void)join(world, step);
   }
 }
@@ -201,7 +193,7 @@ leave(struct map_world *world, unsigned at)
     return;
   }
   const struct holt_time now = map_time(world, at);
-  split_of(world)->faultless = members(world, false);
+  split_of(world)->faultless = members(world);
   serve_for_a_while(world, at);
   struct expected before = running_on(world, ~bit(at));
   const struct expected moving = running_on(world, bit(at));
@@ -235,7 +227,7 @@ play_deploy(struct map_world *world, const struct map_step *step)
 static void
 play_pause_all(struct map_world *world, const struct map_step *step)
 {
-  const uint32_t covered = members(world, false) & ~members(world, true);
+  const uint32_t covered = members(world);
   const struct expected before = running_on(world, covered);
   split_of(world)->faultless = covered;
   write_to_all(world, pick_host(world, step->at));
@@ -255,9 +247,9 @@ static void
 play_relay(struct map_world *world, const struct map_step *step)
 {
   const unsigned at = pick_host(world, step->at);
-  const uint32_t covered = members(world, false) & ~members(world, true);
+  const uint32_t covered = members(world);
   const struct expected before = running_on(world, covered);
-  if (__builtin_popcount(members(world, false)) >= 3) {
+  if (__builtin_popcount(members(world)) >= 3) {
     split_of(world)->faultless = covered;
     (void)map_cut(world, at, pick_other(world, at));
     map_run(world, split_failover_ms(world));
@@ -298,10 +290,9 @@ play_disconnect(struct map_world *world, const struct map_step *step)
   if (other == NODES) {
     return;
   }
-  const uint32_t current = ~members(world, true);
-  const struct expected own = running_on(world, current & bit(at));
-  const struct expected others = running_on(world, current & ~bit(at));
-  const struct expected all = running_on(world, current);
+  const struct expected own = running_on(world, bit(at));
+  const struct expected others = running_on(world, ~bit(at));
+  const struct expected all = running_on(world, UINT32_MAX);
   (void)map_partition(world, bit(at));
   await_failover(world);
   if (step->number % 2 == 0) {
@@ -351,9 +342,8 @@ restart_unsent(struct map_world *world, unsigned at, unsigned id)
 static void
 play_freeze(struct map_world *world, const struct map_step *step)
 {
-  const uint32_t current = members(world, false) & ~members(world, true);
-  const unsigned at = pick(world, current, step->at);
-  const unsigned other = at == NODES ? NODES : pick_other(world, at);
+  const unsigned at = pick_host(world, step->at);
+  const unsigned other = pick_other(world, at);
   if (other == NODES) {
     return;
   }
@@ -368,7 +358,7 @@ play_freeze(struct map_world *world, const struct map_step *step)
   if (step->number % 3 == 0) {
     (void)map_partition(world, bit(at));
   }
-  const struct expected serving = running_on(world, current & ~bit(at));
+  const struct expected serving = running_on(world, members(world) & ~bit(at));
   split_thaw(world, at);
   write_to_all(world, at);
   map_run(world, map_below(world, split_round_ms(world)));
@@ -426,7 +416,7 @@ draw(struct prng *prng, struct map_options *options, bool big)
   options->children.balance = false;
   options->split.admits = true;
   options->split.has_daemon = prng_chance(prng, 1, 5);
-  options->split.old_percent = prng_chance(prng, 1, 3) ? 40 : 0;
+  (void)prng_chance(prng, 1, 3); /* The seeds in `finders` count on it. */
   options->split.settings = 1 + (unsigned)prng_below(prng, 3);
   options->absent = bit(3) * !options->split.has_daemon;
   options->absent |=
