@@ -17,6 +17,11 @@ defmodule Holt.ReleasedApiTest do
     assert current == to_string(Application.spec(:holt, :vsn))
     assert Enum.sort(earlier) == Enum.sort(File.ls!(Path.join(@root, "test/released")))
 
+    for version <- earlier do
+      commit = File.read!(Path.join([@root, "test/released", version, "commit"]))
+      assert changelog =~ "## #{version}\n\nCommit `#{String.slice(commit, 0, 8)}`."
+    end
+
     for program <- ["holt", "holtd"] do
       assert run(program, ["--version"]) == {"#{program} #{current}\n", 0}
     end

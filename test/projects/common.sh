@@ -104,7 +104,9 @@ readme_in_erlang() { # ebin...
 }
 
 # The README's dependency line, pointing at the copy.
-dependency() { snippet "$1" | sed "s|/path/to/holt|$holt|"; }
+dependency() {
+  snippet "$1" | sed "s|COMMIT|$(git -C "$holt" rev-parse --short=8 HEAD)|; s|/path/to/holt|$holt|"
+}
 
 copy || {
   echo 'could not copy the project'
