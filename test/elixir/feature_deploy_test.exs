@@ -96,6 +96,27 @@ defmodule Holt.FeatureDeployTest do
     end
   end
 
+  for {from, to} <- [new: :old, old: :new] do
+    @tag :extended
+    test "#{from} nodes activate entities on #{to} ones, and pass casts, before a greeting" do
+      args = %{old: @old, new: []}
+      children = [Growing.child_spec(:holt_store_map, @release)]
+      cluster = Lab.cluster(1, children: children, args: args[unquote(to)])
+      nodes = cluster.nodes ++ [add_node(cluster, args[unquote(from)])]
+      [stays, stops] = Lab.ready(nodes, [:holt_default, Growing])
+      :ok = Test.call(stops, :holt_node_facts, :put, [{:holt_release, stays}, :none])
+
+      entities = Lab.all(stops, {:holt_entity, :call}, for(id <- 1..40, do: [Growing, id, :pid]))
+      {id, pid} = Enum.find(entities, fn {_id, pid} -> node(pid) == stays end)
+      :ok = Test.call(stays, :sys, :suspend, [pid])
+      :ok = Test.call(stops, Growing, :report_twice, [id])
+      :ok = Test.shutdown(stops)
+      :ok = Test.call(stays, :sys, :resume, [pid])
+      seen = fn -> Test.call(stays, :sys, :get_state, [pid]).ops end
+      Lab.await(fn -> seen.() == [7, 7] || seen.() end)
+    end
+  end
+
   # Replaces the older of two nodes, while the other one makes calls.
   defp replace(cluster, [oldest, stays], args) do
     client = Lab.client(stays, Enum.to_list(1..8), {Growing, :add, [300]})

@@ -280,7 +280,6 @@ defmodule Holt.PreviousReleaseTest.Postgres do
   @account :holt_ct_account
   @types Lab.Changes.types()
 
-  # The last step is forward again, because a rollback may leave casts in their rows.
   @tag :extended
   test "accounts pay each other by casts, forward, back and forward" do
     db = :holt_ct_postgres.start()
@@ -306,13 +305,13 @@ defmodule Holt.PreviousReleaseTest.Postgres do
           :ok = Test.shutdown(oldest)
           results = Task.async(Lab, :results, [client])
           transfer(stays)
-          {[stays, new], paid, Task.await(results, :infinity) ++ changes}
+          changes = Task.await(results, :infinity) ++ changes
+          # After the rollback, the previous release alone has to deliver every cast.
+          if step == 4, do: assert_balanced([stays, new], paid)
+          {[stays, new], paid, changes}
       end
 
-    paid = paid + Enum.sum(Enum.map(nodes, &stop_paying/1))
-    audit = fn -> Test.call(hd(nodes), @account, :audit, []) end
-    Lab.await(fn -> match?(%{total: 0, wrong: []}, audit.()) || audit.() end)
-    assert audit.() == %{total: 0, wrong: [], disorder: 0, transfers: paid}
+    assert_balanced(nodes, paid)
     Lab.Changes.audit(hd(nodes), db, changes, [@release, "#{Application.spec(:holt, :vsn)}"])
   end
 
@@ -342,6 +341,13 @@ defmodule Holt.PreviousReleaseTest.Postgres do
     assert {{2, {:error, :not_found}}, _} = Test.call(new, Code, :eval_string, [code])
     assert Test.call(old, :holt_entity, :whereis, [type, 1]) == pid
     assert Test.call(new, :holt_entity, :stuck, [type]) == []
+  end
+
+  defp assert_balanced(nodes, paid) do
+    paid = paid + Enum.sum(Enum.map(nodes, &stop_paying/1))
+    audit = fn -> Test.call(hd(nodes), @account, :audit, []) end
+    Lab.await(fn -> match?(%{total: 0, wrong: []}, audit.()) || audit.() end)
+    assert audit.() == %{total: 0, wrong: [], disorder: 0, transfers: paid}
   end
 
   # Returns the number of payments that were acknowledged to the node's tellers.
