@@ -15,9 +15,6 @@ defmodule Holt.ManualTest do
     # Membership and replication
     "refuses a member",
     "is too old for a rolling upgrade",
-    "imports from",
-    "cannot read from",
-    "cannot import",
     "prevent_overlapping_partitions is on",
     "excludes this node",
     "is stalled",

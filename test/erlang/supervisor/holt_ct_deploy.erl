@@ -2,7 +2,6 @@
 %% @doc Drives real nodes that run {@link holt_ct_shop}, and checks that each child runs once.
 %%
 %% A cluster is that of {@link holt_test}, with `nodes' holding the running nodes, oldest first.
-%% `added' may hold options for new nodes.
 %% `prevent_overlapping_partitions' is on, as it is by default in OTP.
 -module(holt_ct_deploy).
 
@@ -30,7 +29,7 @@ start(Count, ShopOptions, ClusterOptions) ->
 
 %% @doc Adds a node and waits for that node alone to be ready, as a readiness probe does.
 add_node(#{nodes := Nodes} = Cluster) ->
-    New = holt_test:add_node(Cluster, maps:get(added, Cluster, #{})),
+    New = holt_test:add_node(Cluster),
     ok = await_ready(New, length(Nodes) + 1),
     Cluster#{nodes := Nodes ++ [New]}.
 
