@@ -438,8 +438,7 @@ outranks(const struct holt_replica *replica, const struct holt_map_entry *left,
  * lose all its processes to the other's new copies.  Only the older claim
  * answers, and keeps its timestamp, so two owners cannot take turns. */
 static bool
-is_later_takeover(const struct holt_replica *replica,
-                  const struct holt_map_entry *entry,
+is_later_takeover(const struct holt_map_entry *entry,
                   const struct holt_map_entry *rival)
 {
   const struct holt_claim own = holt_claim_of(entry);
@@ -462,7 +461,7 @@ reasserts(const struct holt_replica *replica,
   return is_ours(replica, &own) && is_by_owner(replica, entry) &&
          (entry == winner ||
           ((holt_claim_outranks(&own, &other) ||
-            is_later_takeover(replica, entry, winner)) &&
+            is_later_takeover(entry, winner)) &&
            !holt__slept_through(replica, winner) && !holt_mutant(EVICTED)));
 }
 
@@ -496,7 +495,7 @@ amend(const struct holt_replica *replica, struct holt_map_entry *entry,
   const struct holt_map_entry *const winner =
     holt__map_winner(replica, siblings);
   struct holt_claim claim = holt_claim_of(entry);
-  if (is_later_takeover(replica, entry, winner)) {
+  if (is_later_takeover(entry, winner)) {
     claim.epoch = holt_claim_of(winner).epoch;
   }
   note_rival(replica, &claim, siblings);
