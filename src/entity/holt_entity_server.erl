@@ -649,8 +649,8 @@ profile(_Later, #data{profile = Profile}) ->
     Profile.
 
 -spec perform(holt_entity_machine:effect(), #data{}) -> ok.
-perform(yield, _Data) ->
-    self() ! {?MODULE, turn},
+perform({yield, Event}, _Data) ->
+    self() ! {?MODULE, Event},
     ok;
 perform(cancel_load, #data{writer = Writer}) ->
     holt_writer:cancel(Writer);

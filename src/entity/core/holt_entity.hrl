@@ -43,7 +43,7 @@
     yielded = none :: none | {UnixMs :: integer(), #{holt_entity_schedule:key() => []}} | done,
     %% That of its `#run{}', or of the callback that it continues.
     source = none :: term(),
-    %% Which alarm it is to run.
+    %% Which alarm it is to run, or continues.
     alarm = next :: holt_entity_schedule:key() | next,
     %% The time of that alarm once it runs, which its continuations inherit.
     due_at = none :: holt_store:due(),

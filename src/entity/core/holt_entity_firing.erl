@@ -24,14 +24,18 @@ adopt(State, #machine{config = #{incarnation := Incarnation}, now = Now} = Machi
 %% @doc Returns the alarm that a request for one is to run now.  An earlier choice does not count,
 %% since other callbacks may have set alarms while the request waited.  Only an alarm that goes
 %% ahead of a request waits for none of those.
--spec choose(#request{}, #machine{}) -> holt_entity_schedule:key() | none.
+-spec choose(#request{}, #machine{}) -> Key | {held, Key} | none when
+    Key :: holt_entity_schedule:key().
 choose(#request{origin = due_alarm, alarm = Key}, #machine{now = #now{unix_ms = Now}} = Machine) ->
     case holt_entity_schedule:is_due(Key, Now, row(Machine)) of
         true -> Key;
         false -> none
     end;
-choose(_Request, #machine{now = #now{unix_ms = Now}} = Machine) ->
-    holt_entity_schedule:next(Now, Now, #{}, row(Machine)).
+choose(_Request, #machine{now = #now{unix_ms = Now}, held = Held} = Machine) ->
+    case holt_entity_schedule:next(Now, Now, #{}, row(Machine)) of
+        Key when is_map_key(Key, Held) -> {held, Key};
+        KeyOrNone -> KeyOrNone
+    end.
 
 %% @doc Returns the tasks that replace a request which has to let an alarm go first.
 %%
@@ -44,9 +48,9 @@ ahead_of(#request{yielded = none} = Request, #machine{now = #now{unix_ms = Now}}
         true -> ahead_of(Request#request{yielded = {Now, #{}}}, Machine);
         false -> []
     end;
-ahead_of(#request{yielded = {Until, Ran}} = Request, #machine{now = Now} = Machine) ->
+ahead_of(#request{yielded = {Until, Ran}} = Request, Machine) ->
     MayYield = map_size(Ran) =< holt_entity_schedule:count_max(),
-    case holt_entity_schedule:next(Until, Now#now.unix_ms, Ran, row(Machine)) of
+    case holt_entity_steps:next(Until, Ran, Machine) of
         Key when Key =/= none, MayYield ->
             Alarm = #request{operation = alarm, alarm = Key, origin = due_alarm, is_checked = true},
             [Alarm, Request#request{yielded = {Until, Ran#{Key => []}}}];
@@ -73,14 +77,19 @@ run(#request{alarm = Key} = Request, #machine{config = #{name := Type}, id = Id}
 %% @doc Follows a callback's result.  An alarm that it has ended may be listed as failing, and the
 %% next one needs the timer.
 -spec note_changes(Before :: holt_entity_state:state(), #request{}, #machine{}) -> #machine{}.
-note_changes(Before, #request{operation = alarm, alarm = Key}, Machine) ->
-    Ended = lists:usort([Key | ended(holt_entity_state:row(Before), row(Machine))]),
-    note_ended(Ended, rearm(Machine));
-note_changes(Before, _Request, #machine{state = State} = Machine) ->
+note_changes(Before, #request{operation = alarm, alarm = Key} = Request, Machine) ->
+    changed(holt_entity_state:row(Before), [Key], Request, Machine);
+note_changes(Before, Request, #machine{state = State} = Machine) ->
     case holt_entity_state:alarms(Before) =:= holt_entity_state:alarms(State) of
         true -> Machine;
-        false -> note_ended(ended(holt_entity_state:row(Before), row(Machine)), rearm(Machine))
+        false -> changed(holt_entity_state:row(Before), [], Request, Machine)
     end.
+
+-spec changed(holt_entity_row:row(), Ran :: [holt_entity_schedule:key()], #request{}, #machine{}) ->
+    #machine{}.
+changed(Before, Ran, Request, Machine) ->
+    Ended = lists:usort(Ran ++ ended(Before, row(Machine))),
+    note_ended(Ended, rearm(holt_entity_steps:note_changes(Before, Request, Machine))).
 
 -spec ended(Before :: holt_entity_row:row(), holt_entity_row:row()) -> [holt_entity_schedule:key()].
 ended(#{alarm := Was} = Before, #{alarm := Is} = After) ->

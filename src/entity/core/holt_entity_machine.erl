@@ -83,6 +83,7 @@
     | {members_changed, Ms :: integer()}
     | {vouched, AfterMs :: integer(), UntilMs :: integer()}
     | {hurry, [holt_entity_parking:waiting()]}
+    | {release_alarm, holt_entity_schedule:key(), Number :: non_neg_integer()}
     | granted
     | queue_is_long
     | audited
@@ -95,7 +96,7 @@
     | make_way
     | {part | move, Ms :: non_neg_integer()}
     | {stop | terminate, Reason :: term()}.
-%% `run' and `flush' come last, and their results are the next event.  `yield' asks for `turn',
+%% `run' and `flush' come last, and their results are the next event.  `yield' asks for an event,
 %% behind the messages in the mailbox.
 -type effect() ::
     {run, #run{}}
@@ -113,7 +114,7 @@
     | {ask_for_place, holt_place_queue:kind()}
     | leave_place
     | {emit, notice()}
-    | yield
+    | {yield, event()}
     | hibernate
     | {exit, Reason :: term()}.
 -type notice() ::
@@ -135,6 +136,7 @@
 -type task() ::
     #request{}
     | {fail, holt_entity:failure(), #request{}}
+    | {rearm, alarm | timeout}
     | started
     | await_save
     | hibernate
@@ -256,6 +258,8 @@ event(finish_saves, Machine) ->
     append(await_save, Machine);
 event(turn, Machine) ->
     holt_entity_streams:begin_turn(Machine);
+event({release_alarm, Key, Number}, Machine) ->
+    holt_entity_steps:release(Key, Number, Machine);
 event(granted, Machine) ->
     holt_entity_parking:granted(Machine);
 event(queue_is_long, Machine) ->
@@ -357,6 +361,12 @@ freshness(_Other, _Now, Known) -> Known.
 -spec expired(holt_entity_effects:timer(), machine()) -> machine().
 expired(_Kind, #machine{phase = {stopping, _}} = Machine) ->
     Machine;
+%% During a wait the timer has overtaken the mailbox.  If its callback joined the agenda, that one's
+%% wait could take the next timer, and the agenda would never end.
+expired(Kind, #machine{waits = Waits} = Machine) when
+    Waits =/= none, Kind =:= alarm orelse Kind =:= timeout
+->
+    append({rearm, Kind}, Machine);
 expired(alarm, Machine) ->
     append(#request{operation = alarm}, Machine);
 expired(timeout, Machine) ->
@@ -459,6 +469,10 @@ work(#request{} = Request, Machine) ->
     serve(Request, Machine);
 work({fail, Why, Request}, Machine) ->
     failed(Why, Request, Machine);
+work({rearm, Kind}, #machine{timers = Timers} = Machine) when is_map_key(Kind, Timers) ->
+    Machine;
+work({rearm, Kind}, Machine) ->
+    holt_entity_effects:set_timer(Kind, 0, Machine);
 work(started, Machine) ->
     holt_entity_effects:cancel_timer(timeout, Machine#machine{phase = running});
 work(Task, #machine{phase = {stopping, Reason}} = Machine) ->
@@ -648,7 +662,8 @@ due_first(#request{operation = alarm} = Request, #machine{state = State} = Machi
         holt_entity_state:is_restored(State) andalso
             not holt_entity_parking:may_run(Request, Machine),
     case holt_entity_firing:choose(Request, Machine) of
-        none -> holt_entity_effects:reply(Request, done, holt_entity_effects:arm_alarm(Machine));
+        none -> await_alarm(Request, Machine);
+        {held, Key} -> await_alarm(Request, holt_entity_steps:remind(Key, Machine));
         _Key when IsParked -> holt_entity_parking:park(Request, Machine);
         Key -> restore(Request#request{alarm = Key}, Machine)
     end;
@@ -657,6 +672,10 @@ due_first(Request, Machine) ->
         true -> yield_to_due(Request, Machine);
         false -> park_casts(Request, Machine)
     end.
+
+-spec await_alarm(#request{}, machine()) -> machine().
+await_alarm(Request, Machine) ->
+    holt_entity_effects:reply(Request, done, holt_entity_effects:arm_alarm(Machine)).
 
 %% A repeat that needs no handler needs no place.  Its receipt might not outlast the wait for one.
 -spec park_casts(#request{}, machine()) -> machine().
@@ -865,8 +884,8 @@ committed(#outcome{actions = [], is_deleted = false}, Unsaved, Request, Machine)
 ->
     next_cast(Request, holt_entity_effects:touch(Machine));
 committed(#outcome{actions = Actions, is_deleted = IsDeleted}, Unsaved, Request, Machine) ->
-    #request{source = Source, due_at = At} = Request,
-    Continued = #request{operation = {continue, none}, source = Source, due_at = At},
+    #request{source = Source, alarm = Key, due_at = At} = Request,
+    Continued = #request{operation = {continue, none}, source = Source, alarm = Key, due_at = At},
     Tasks =
         [{send, Unsaved} || map_size(Unsaved) > 0] ++
             [Continued#request{operation = Continue} || {continue, _} = Continue <- Actions] ++
@@ -897,8 +916,8 @@ next_cast(#request{batch = #batch{messages = [_ | [_ | _] = Others]} = Batch} = 
     IsPostponed =
         holt_entity_admission:decide(Request#request.origin, backlog) =:= postpone andalso
             element(1, holt_entity_streams:hold(Machine)) =:= wait,
-    IsOver =
-        (Machine#machine.now)#now.ms >= Until orelse holt_entity_effects:alarm_in(Machine) =:= 0,
+    #now{ms = Now, unix_ms = UnixMs} = Machine#machine.now,
+    IsOver = Now >= Until orelse holt_entity_steps:next(UnixMs, #{}, Machine) =/= none,
     case IsOver orelse IsPostponed of
         true ->
             end_batch(Request, Machine);

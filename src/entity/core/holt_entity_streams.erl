@@ -88,7 +88,8 @@ enqueue(Request, #machine{streams = #streams{deliveries = Queue} = Streams} = Ma
 %% The turn comes after the messages that are in the mailbox now.
 -spec yield(#machine{}) -> #machine{}.
 yield(#machine{streams = Streams} = Machine) ->
-    holt_entity_effects:add(yield, Machine#machine{streams = Streams#streams{turn = requested}}).
+    Requested = Machine#machine{streams = Streams#streams{turn = requested}},
+    holt_entity_effects:add({yield, turn}, Requested).
 
 -spec begin_turn(#machine{}) -> #machine{}.
 begin_turn(#machine{streams = Streams, now = #now{ms = Now}} = Machine) ->

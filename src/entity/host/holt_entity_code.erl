@@ -48,6 +48,7 @@
     holt_entity_shortcut,
     holt_entity_span,
     holt_entity_state,
+    holt_entity_steps,
     holt_entity_streams,
     holt_entity_witness,
     holt_last_batches,

@@ -25,6 +25,8 @@ all() ->
         alarms_are_set_replaced_and_cancelled,
         due_alarms_run_before_a_request_in_order,
         handler_cannot_hold_a_request_up_for_ever,
+        waiting_messages_run_between_steps,
+        job_outlasts_a_handler_that_empties_the_mailbox,
         failing_alarm_delays_no_other,
         restart_ends_the_pauses,
         alarms_of_one_time_run_at_successive_polls,
@@ -61,6 +63,54 @@ alarms_are_set_replaced_and_cancelled(_Config) ->
     ?assertEqual([1.0, {x, <<"y">>}], lists:sort(maps:keys(alarms(a)))),
     ok = holt_entity:delete(?E, a),
     ?assertEqual(#{}, alarms(a)).
+
+%% A step lasts until the test ends it, so a message that waited for another would never run.
+waiting_messages_run_between_steps(_Config) ->
+    start(#{poll_ms => ?HOUR}),
+    Pid = begin_job(a),
+    Wake = fun() -> holt_target_entity:deliver({?E, a}, wake, 30000) end,
+    _ = queued(Pid, Wake),
+    Calls = [queued(Pid, fun() -> call(a, {add, n}) end) || _ <- lists:seq(1, 3)],
+    Pid ! end_step,
+    ?assertEqual([1, 2, 3], holt_ct_writer:results(Calls)),
+    Pid = received(step),
+    _ = queued(Pid, Wake),
+    Stop = queued(Pid, fun() -> holt_entity:stop(?E, a) end),
+    Pid ! end_step,
+    ?assertEqual([ok], holt_ct_writer:results([Stop])).
+
+job_outlasts_a_handler_that_empties_the_mailbox(_Config) ->
+    start(#{}),
+    Pid = begin_job(a),
+    Pid ! fun Empty(State) -> receive _ -> Empty(State) after 0 -> {noreply, State} end end,
+    Pid ! end_step,
+    ?assertEqual(Pid, received(step)),
+    Cancel = queued(Pid, fun() -> call(a, {alarm, cancel}) end),
+    Pid ! end_step,
+    ?assertEqual([ok], holt_ct_writer:results([Cancel])).
+
+begin_job(Id) ->
+    Test = self(),
+    Step = fun(State) ->
+        Test ! {step, self()},
+        receive
+            end_step -> {noreply, State, {alarm, 0}}
+        end
+    end,
+    ok = call(Id, {set, on_alarm, Step}),
+    ok = call(Id, {alarm, 0}),
+    received(step).
+
+%% Returns when the request is in the entity's mailbox.
+queued(Pid, Request) ->
+    Test = self(),
+    Call = holt_ct_writer:spawn_call(fun() -> Test ! {caller, self()}, Request() end),
+    Caller = received(caller),
+    wait_until(fun() ->
+        {messages, Messages} = process_info(Pid, messages),
+        lists:member(Caller, [From || {'$gen_call', {From, _}, _} <- Messages])
+    end),
+    Call.
 
 %% The deadline is one that the reminder sets to a time which has passed.
 due_alarms_run_before_a_request_in_order(_Config) ->

@@ -26,7 +26,7 @@
 -define(SQL_FAULTS, [freeze, store, slow, outage, second_copy, constraint]).
 -define(FOCUSES, [
     batches, batches, streams, streams, outage, backlog, senders, parting, herd, hot,
-    alarms, erasure, constraint, failing, queued, waiting, deploys, readers, readers
+    alarms, erasure, constraint, failing, queued, waiting, deploys, readers, readers, steps
 ]).
 
 %% Returns `ok', or a seed that fails and why.
@@ -140,6 +140,8 @@ draw_settings() ->
         %% How far ahead an alarm is set, and what its handler takes besides.
         alarm_in_ms => [0, 10, 3000],
         alarm_ms => [0],
+        %% How many alarms may follow a message, each set by the one before.
+        steps => 0,
         %% How far messages lead to further ones, and the percentages of some things that they do.
         depth => one_of([1, 2, 3]),
         changes => one_of([30, 80, 80]),
@@ -256,6 +258,19 @@ focus(alarms, #{config := Config} = Settings) ->
         alarms := 60,
         names := [a, b, c],
         operator := one_of([none, prompt])
+    };
+%% Long jobs, whose steps outlast the freshness of a token.
+focus(steps, Settings) ->
+    (focus(alarms, Settings))#{
+        steps := 6,
+        depth := 0,
+        names := one_of([[], [], [a]]),
+        deletes := false,
+        operator := none,
+        alarm_in_ms := one_of([[0], [0, 1], [1]]),
+        alarm_ms := one_of([[300], [3500], [3500]]),
+        load_ms := 20000,
+        faults_ms := 20100
     };
 %% Alarms that fail until their pauses are the longest, while others are set and nodes go.
 focus(failing, Settings) ->

@@ -6,8 +6,8 @@
 %% holt_sim_replies about replies, holt_sim_casts about casts, holt_sim_overload about refusals,
 %% holt_sim_alarms about late alarms, holt_sim_schedule about their order, holt_sim_places about
 %% `concurrency', holt_sim_erasure about discarded casts, holt_sim_pauses about the pauses after
-%% failures, holt_sim_wakes about the poller, holt_sim_signatures about stale reads, and
-%% holt_sim_jobs about the writer's repeats.
+%% failures, holt_sim_wakes about the poller, holt_sim_signatures about stale reads,
+%% holt_sim_steps about long jobs, and holt_sim_jobs about the writer's repeats.
 -module(holt_sim_check).
 
 -export([begins/2, runs/3, ran/2, stepped/3, rests/1, unfinished/0, is_full/0]).
@@ -32,6 +32,7 @@
 begins(Copy, Event) ->
     holt_sim_turns:begins(Copy, Event),
     holt_sim_schedule:begins(Copy),
+    holt_sim_steps:begins(Copy),
     holt_sim_places:begins(Copy, Event).
 
 %% The handler of a message begins.
@@ -39,6 +40,7 @@ runs(Copy, Id, Run) ->
     put({running, Copy}, #result{id = Id, callback = Run#run.callback}),
     holt_sim_turns:runs(Copy, Id, Run),
     holt_sim_schedule:runs(Copy, Id, Run),
+    holt_sim_steps:runs(Copy, Id, Run),
     holt_sim_places:runs(Copy, Id, Run),
     holt_sim_stops:runs(Copy, Run),
     holt_sim_overload:runs(Copy, Id, Run),
@@ -84,6 +86,7 @@ concluded(#result{id = Id} = Result, Copy, Effects) ->
         [] ->
             HasChanged = holt_sim_states:accepted(Result, Copy, Effects),
             holt_sim_turns:accepted(Result, Copy),
+            holt_sim_steps:accepted(Result, Copy),
             holt_sim_waiting:accepted(Result, Copy),
             holt_sim_stops:accepted(Result, Copy),
             holt_sim_overload:accepted(Result, Copy, Effects),

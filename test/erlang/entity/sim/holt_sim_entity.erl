@@ -126,6 +126,7 @@ post(Id, Event) ->
     case get({copy, Id}) of
         #copy{mailbox = Mailbox, node = Node} = Copy ->
             put({copy, Id}, Copy#copy{mailbox = Mailbox ++ [Event]}),
+            holt_sim_steps:posted(Id, Event),
             at(0, Node, fun() -> drain(Id) end);
         undefined ->
             ok
@@ -168,6 +169,7 @@ drain(Id) ->
                     return(Id, leaving);
                 {Before, [Event | After]} ->
                     put({copy, Id}, Copy#copy{mailbox = Before ++ After}),
+                    holt_sim_steps:taken(Id, Event),
                     Taken = with_load(Event, Copy),
                     What =:= nothing andalso begin_turn(Taken, Id, After),
                     take(Id, Taken),
@@ -319,8 +321,8 @@ effect({timer, Ms}, #copy{id = Id, node = Node} = Copy) ->
     put({copy, Id}, Copy#copy{timer = Timer}),
     IsArmed = fun() -> [x || #copy{timer = Its} <- [get({copy, Id})], Its =:= Timer] =/= [] end,
     at(Ms, Node, fun() -> IsArmed() andalso post(Id, timer) end);
-effect(yield, #copy{id = Id}) ->
-    post(Id, turn);
+effect({yield, Event}, #copy{id = Id}) ->
+    post(Id, Event);
 effect({emit, {alarm_paused, Key, Due, _Why, #{failures := Count}}}, #copy{entity = Entity}) ->
     Count > holt_sim:setting(ignored_failures) andalso
         holt_sim_client:repair(Entity, holt_entity_repair:item(Key, Due));

@@ -10,7 +10,13 @@
 -include("holt_sim.hrl").
 
 new_message() ->
-    message(script(between(0, setting(depth)))).
+    message(with_steps(between(0, setting(steps)), script(between(0, setting(depth))))).
+
+with_steps(0, Script) ->
+    Script;
+with_steps(Count, Script) ->
+    Step = {in, one_of(setting(alarm_in_ms)), with_steps(Count - 1, script(0))},
+    Script#{alarms := [{one_of(alarm_keys()), Step}]}.
 
 message(Script) ->
     Id = holt_sim:id(),

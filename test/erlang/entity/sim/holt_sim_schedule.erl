@@ -67,7 +67,8 @@ waiting(Copy) ->
     [
         At
      || not lists:member(clock, holt_sim:setting(faults)),
-        {At, _} = Alarm <- maps:values(maps:without(Ran, alarms(Copy))),
+        {Key, {At, Id} = Alarm} <- maps:to_list(maps:without(Ran, alarms(Copy))),
+        not holt_sim_steps:may_wait(Copy, {Key, Id}),
         may_run_at(Alarm, Copy) =< Began
     ].
 

@@ -186,7 +186,8 @@ is_by_id(_Run, _Request) -> false.
 %% holt_sim_schedule has the rules for several alarms.
 is_due(#state{alarms = #{unnamed := {At, Alarm}}}, #copy{id = Id}, Now) ->
     {_, PauseEnd} = holt_sim_pauses:ends(Id, Alarm),
-    holt_sim:setting(names) =:= [] andalso max(At, PauseEnd) =< Now;
+    holt_sim:setting(names) =:= [] andalso max(At, PauseEnd) =< Now andalso
+        not holt_sim_steps:may_wait(Id, {unnamed, Alarm});
 is_due(_State, _Copy, _Now) ->
     false.
 
