@@ -50,9 +50,12 @@
 %% PostgreSQL's error. That ends a call's `retry' and drops an ordinary cast. After any other error
 %% those are repeated, but casts only for five minutes if it is `rejected' and the checks pass.
 %%
+%% After PostgreSQL's error, holt saves and deletes the id `$holt_check', unless the store refuses
+%% that id. If this fails with the same code, the store has an outage and casts wait.
+%%
 %% == Health checks ==
 %%
-%% holt checks that a node can write by acquiring the id `$holt_check', which has no row. A store
+%% holt checks that a node can write by acquiring the id `$holt_check', which has no state. A store
 %% that answers `due/4' may refuse that id, with an exception or an error that is not `transient'.
 %% The node is then ready, and is judged by `due/4' and by the writes of its entities.
 %%

@@ -122,7 +122,9 @@ parse(Module, Options) ->
             is_postgres => holt_entity_store:is_postgres(Store),
             row_bytes_max => holt_entity_store:row_bytes_max(Bytes, Store),
             counters => holt_entity_metrics:new(),
-            store := holt_entity_store:with_concurrency(map_get(store_concurrency, Own), Store),
+            store := holt_entity_store:for_entities(
+                map_get(store_concurrency, Own), fun holt_entity_due:trial_row/1, Store
+            ),
             handoff_ms => map_get(handoff_ms, Children),
             placement => Placement,
             balance => balance(All, Placement),

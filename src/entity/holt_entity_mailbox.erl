@@ -3,7 +3,7 @@
 %% @doc Looks through the mailbox of the calling entity.
 -module(holt_entity_mailbox).
 
--export([survey/1, refuse_all/1]).
+-export([survey/1, refuse_all/2]).
 
 -define(IS_CALL_OR_CAST(Request),
     (element(1, Request) =:= holt_entity andalso tuple_size(element(2, Request)) =:= 2)
@@ -52,11 +52,14 @@ note(_Other, Contents) ->
     Contents.
 
 %% @doc Refuses the waiting calls and casts.
--spec refuse_all(holt_entity:failure()) -> ok.
-refuse_all(Why) ->
+-spec refuse_all(holt_entity:failure(), OfCasts :: holt_entity:failure()) -> ok.
+refuse_all(Why, OfCasts) ->
     receive
         {'$gen_call', From, Request} when ?IS_CALL_OR_CAST(Request) ->
-            ok = gen_server:reply(From, {error, Why}),
-            refuse_all(Why)
+            case element(2, Request) of
+                {casts, _} -> ok = gen_server:reply(From, {error, OfCasts});
+                _Other -> ok = gen_server:reply(From, {error, Why})
+            end,
+            refuse_all(Why, OfCasts)
     after 0 -> ok
     end.

@@ -658,8 +658,8 @@ perform({cast, Casts}, _Data) ->
     holt_entity_context:send_unsaved(Casts);
 perform({audit, Streams}, _Data) ->
     holt_entity_delivery:audit(Streams);
-perform({refuse_waiting, Why}, _Data) ->
-    holt_entity_mailbox:refuse_all(Why);
+perform({refuse_waiting, Why, OfCasts}, _Data) ->
+    holt_entity_mailbox:refuse_all(Why, OfCasts);
 perform({check_callers, Callers}, _Data) ->
     Gone = [Tag || {Tag, Pid} <- Callers, node(Pid) =:= node(), not is_process_alive(Pid)],
     _ = Gone =:= [] orelse (self() ! {?MODULE, {abandoned, Gone}}),

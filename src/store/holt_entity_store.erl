@@ -12,7 +12,7 @@
 %% '''
 -module(holt_entity_store).
 
--export([open/2, with_concurrency/2, with_owner/2, for_copy/2, child_specs/1, replica_specs/1]).
+-export([open/2, for_entities/3, with_owner/2, for_copy/2, child_specs/1, replica_specs/1]).
 -export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1, may_be_of_row/2]).
 -export([map/1, is_complete/1]).
 -export([call/3, call_repeatedly/3, check/3, claim/1, await_late_writes/2, release/1]).
@@ -21,7 +21,7 @@
 -export([offer_signature/3, signatures/1, sign/1, doubt_tokens/1]).
 %% For the processes that the types of a store share
 -export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/2]).
--export([checker/1]).
+-export([checker/1, trial_row/1]).
 
 -export_type([store/0, id/0, table/0, call/0, read/0, failure/0, result/0]).
 
@@ -52,11 +52,13 @@
     checker :: atom(),
     signer :: atom(),
     is_batching :: boolean(),
-    concurrency = 1 :: pos_integer()
+    concurrency = 1 :: pos_integer(),
+    trial_row :: trial_row() | undefined
 }).
 
 -opaque store() :: #store{}.
 -type id() :: reference() | {reference(), Owner :: pid()}.
+-type trial_row() :: fun((UnixMs :: integer()) -> {binary(), holt_store:due()}).
 -type table() :: {Monitor :: atom(), Ms :: pos_integer(), Resends :: boolean()}.
 %% The arguments of the store's callback, after the handle.
 -type call() :: {store(), Arguments :: [term(), ...]}.
@@ -130,9 +132,9 @@ name(Module, Role, Shared) ->
 not_a_store(Term) ->
     {error, {bad_option, store, Term, "a holt_store module or {Module, Options}"}}.
 
--spec with_concurrency(pos_integer(), store()) -> store().
-with_concurrency(Concurrency, Store) ->
-    Store#store{concurrency = Concurrency}.
+-spec for_entities(Concurrency :: pos_integer(), trial_row(), store()) -> store().
+for_entities(Concurrency, TrialRow, Store) ->
+    Store#store{concurrency = Concurrency, trial_row = TrialRow}.
 
 %% @doc Returns the store as the entities of one test use it.  Two tests share no statement.
 -spec with_owner(pid() | none, store()) -> store().
@@ -454,7 +456,7 @@ explain({bad_return, query, Value}) ->
         ", where a row is a list or tuple of integers and binaries"
     ];
 explain({rolled_back, Reason}) ->
-    ["it has rejected a write with other changes: ", explain(Reason)];
+    ["it has rejected a write, maybe not for this change: ", explain(Reason)];
 explain(not_synchronized) ->
     "this node's map has yet to receive the states of its peers";
 explain(read_only) ->
@@ -551,6 +553,9 @@ leases(#store{leases = Name}) -> Name.
 
 -spec checker(store()) -> atom().
 checker(#store{checker = Name}) -> Name.
+
+-spec trial_row(store()) -> {binary(), holt_store:due()}.
+trial_row(#store{trial_row = Make}) -> Make(os:system_time(millisecond)).
 
 -spec timeout(store()) -> pos_integer().
 timeout(#store{ms = Ms}) -> Ms.

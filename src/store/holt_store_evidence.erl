@@ -5,7 +5,7 @@
 %% does not fill its mailbox.
 -module(holt_store_evidence).
 
--export([note/3, last/1]).
+-export([note/3, last/1, takes_own_id/1]).
 %% For the monitor
 -export([publish/3, withdraw/1]).
 
@@ -16,7 +16,7 @@
 -type finding() :: ok | {error, Reason :: term()} | none.
 
 %% @doc Takes the results of one statement.
--spec note(store(), holt_store:operation() | read, [holt_entity_store:result()]) -> ok.
+-spec note(store(), holt_writer_lanes:work(), [holt_entity_store:result()]) -> ok.
 note(Store, Operation, Results) ->
     _ = Operation =:= acquire andalso report_hidden_rows(Store, Results),
     %% A load without an answer may yet run, and take the token of its entity's next copy.
@@ -27,10 +27,10 @@ note(Store, Operation, Results) ->
         Operation =:= save andalso shows(ok, save, Results) andalso
             holt_store_outage:succeeded(Store, entity),
     case holt_node_facts:get({?MODULE, holt_entity_store:monitor(Store)}) of
-        {Monitor, any, _Finding} ->
+        {Monitor, any, _Finding, _Question} ->
             ok = send_if(shows(ok, Operation, Results), Monitor, ok),
             send_if(shows(error, Operation, Results), Monitor, error);
-        {Monitor, Awaited, _Finding} when Awaited =/= nothing ->
+        {Monitor, Awaited, _Finding, _Question} when Awaited =/= nothing ->
             send_if(shows(Awaited, Operation, Results), Monitor, Awaited);
         _NotAwaited ->
             ok
@@ -44,7 +44,7 @@ report_hidden_rows(Store, Results) ->
         [_ | _] -> gen_server:cast(holt_entity_store:checker(Store), doubt)
     end.
 
--spec shows(ok | error, holt_store:operation() | read, [holt_entity_store:result()]) -> boolean().
+-spec shows(ok | error, holt_writer_lanes:work(), [holt_entity_store:result()]) -> boolean().
 shows(ok, Operation, Results) ->
     (Operation =:= acquire orelse Operation =:= save) andalso lists:any(fun is_success/1, Results);
 shows(error, _Operation, Results) ->
@@ -65,13 +65,22 @@ is_failure(Result) ->
 -spec last(store()) -> finding().
 last(Store) ->
     case holt_node_facts:get({?MODULE, holt_entity_store:monitor(Store)}) of
-        {_Monitor, _Awaited, Finding} -> Finding;
+        {_Monitor, _Awaited, Finding, _Question} -> Finding;
         none -> none
     end.
 
--spec publish(Name :: atom(), holt_store_health:awaited(), finding()) -> ok.
-publish(Name, Awaited, Finding) ->
-    holt_node_facts:put({?MODULE, Name}, {self(), Awaited, Finding}).
+%% @doc Returns false for a store that has refused holt's own id, or is not checked, as in a test.
+-spec takes_own_id(store()) -> boolean().
+takes_own_id(Store) ->
+    case holt_node_facts:get({?MODULE, holt_entity_store:monitor(Store)}) of
+        {_Monitor, _Awaited, _Finding, Question} -> Question =/= read;
+        none -> false
+    end.
+
+-spec publish(Name :: atom(), holt_store_health:health(), finding()) -> ok.
+publish(Name, Health, Finding) ->
+    Fact = {self(), holt_store_health:awaits(Health), Finding, holt_store_health:question(Health)},
+    holt_node_facts:put({?MODULE, Name}, Fact).
 
 -spec withdraw(Name :: atom()) -> ok.
 withdraw(Name) ->

@@ -67,16 +67,27 @@ fails_checks(Store) ->
 -spec explains(store(), holt_entity:failure() | term()) -> {true, Reason :: term()} | false.
 explains(Store, {outcome_unknown, Why}) ->
     explains(Store, Why);
-explains(_Store, {store_error, Why}) when Why =:= locked; element(1, Why) =:= rolled_back ->
+explains(_Store, {store_error, locked}) ->
     false;
+explains(Store, {store_error, {rolled_back, Reason}}) ->
+    explains(Store, {store_error, Reason});
 explains(Store, {store_error, Reason}) ->
-    IsOfStore = holt_entity_store:is_postgres(Store) orelse fails_checks(Store),
-    case IsOfStore andalso not holt_store_error:is_of_row(Reason) of
+    case is_of_store(holt_store_error:is_of_row(Reason), Reason, Store) of
         true -> {true, Reason};
         false -> false
     end;
 explains(_Store, _Other) ->
     false.
+
+%% holt_store_trial has noted an error that only seems to be of one row.
+-spec is_of_store(SeemsOfRow :: boolean(), Reason :: term(), store()) -> boolean().
+is_of_store(true, Reason, Store) ->
+    case holt_conditions:find({store, group(Store), entity}) of
+        {ok, Known} -> holt_store_error:has_same_code(Reason, Known);
+        error -> false
+    end;
+is_of_store(false, _Reason, Store) ->
+    holt_entity_store:is_postgres(Store) orelse fails_checks(Store).
 
 %% @doc Counts a call of this node that has failed, if the store is the likely cause.
 -spec count_call(store(), Why :: term()) -> ok.

@@ -20,7 +20,7 @@
     id :: holt_writer_core:statement_id(),
     %% Of any of its types, which share a monitor.
     store :: holt_entity_store:store(),
-    operation :: holt_store:operation() | read,
+    operation :: holt_writer_lanes:work(),
     began :: integer()
 }).
 
@@ -150,7 +150,9 @@ handle_info(_Message, Data) ->
     {noreply, Data}.
 
 %% @private
--spec perform(holt_store:operation() | read, [holt_entity_store:call(), ...]) -> no_return().
+-spec perform(holt_writer_lanes:work(), [holt_entity_store:call(), ...]) -> no_return().
+perform(trial, Refusals) ->
+    exit({results, holt_store_trial:run(Refusals)});
 perform(Operation, Calls) ->
     exit({results, holt_entity_store:perform(Operation, Calls)}).
 

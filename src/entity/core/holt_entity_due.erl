@@ -5,7 +5,7 @@
 %% left, or to remove the row.  All times are Unix milliseconds.
 -module(holt_entity_due).
 
--export([of_row/4, of_placeholder/1, stamp/3]).
+-export([of_row/4, of_placeholder/1, trial_row/1, stamp/3]).
 -export([keep_for/3, is_expired/3, first_time/2, is_needless/2, may_be_blank/1]).
 
 %% An entity that lives has dealt with its casts by then.
@@ -82,6 +82,12 @@ stamp(#{expire_ms := ExpireMs}, Now, #{marks := Marks} = Row) ->
 -spec of_placeholder(Now :: integer()) -> non_neg_integer().
 of_placeholder(Now) ->
     (Now + ?PLACEHOLDER_MS) bor ?BLANK_BITS.
+
+%% @doc Returns a row for {@link holt_store_trial}, with its time.  It means the same as a
+%% placeholder, but differs from that and from the row of an earlier trial.
+-spec trial_row(Now :: integer()) -> {binary(), holt_store:due()}.
+trial_row(Now) ->
+    {holt_entity_row:encode((holt_entity_row:blank(0))#{horizon := Now}), of_placeholder(Now)}.
 
 -spec has_streams(row()) -> boolean().
 has_streams(#{outbox := Outbox, inbox := Inbox}) ->

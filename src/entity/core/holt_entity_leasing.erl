@@ -21,6 +21,8 @@
 %% that was killed has expired.  So it warns only this long after that.
 -define(WARN_MS, 4000).
 
+-define(MAY_BE_OURS(Lease), (Lease =:= unknown orelse Lease =:= held orelse Lease =:= renewing)).
+
 %% `renewing': the last renewal has failed.
 %% `yielding': after an outage, the cluster that held the lease gets this time to renew it.
 -opaque lease() ::
@@ -71,7 +73,9 @@ encode(Actors) ->
     <<<<Actor:64>> || Actor <- Actors>>.
 
 -spec step(event(), NowMs :: integer(), PollMs :: pos_integer(), lease()) -> {lease(), [effect()]}.
-step(Event, _Now, _PollMs, _Lease) when Event =:= granted; Event =:= unsupported ->
+step(granted, _Now, _PollMs, _Lease) ->
+    {held, [wake_entities]};
+step(unsupported, _Now, _PollMs, Lease) when ?MAY_BE_OURS(Lease) ->
     {held, [wake_entities]};
 step(denied, Now, PollMs, {refused, Since} = Lease) ->
     case Now - Since >= lease_ms(PollMs) + ?WARN_MS of
@@ -82,7 +86,8 @@ step(denied, _Now, _PollMs, warned) ->
     {warned, [wake_none]};
 step(denied, Now, _PollMs, _Lease) ->
     {{refused, Now}, [wake_none]};
-step(failed, _Now, _PollMs, Lease) when Lease =:= unknown; Lease =:= held; Lease =:= renewing ->
+step(failed, _Now, _PollMs, Lease) when ?MAY_BE_OURS(Lease) ->
     {renewing, []};
-step(failed, Now, _PollMs, _OfOtherCluster) ->
+%% A table that has had another cluster's lease supports it, and now refuses all writes.
+step(_FailedOrUnsupported, Now, _PollMs, _OfOtherCluster) ->
     {{yielding, Now + ?LEASE_MS_MIN}, []}.

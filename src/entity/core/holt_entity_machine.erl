@@ -104,7 +104,7 @@
     | {store, #job{}, [holt_entity_effects:release()]}
     | cancel_load
     | {reply, gen_server:from(), term()}
-    | {refuse_waiting, holt_entity:failure()}
+    | {refuse_waiting, holt_entity:failure(), OfCasts :: holt_entity:failure()}
     | {release, [holt_entity_effects:release()]}
     | {cast, holt_entity_outbox:casts()}
     | {audit, [holt_entity_outbox:stream()]}

@@ -47,6 +47,11 @@ judge({error, delayed}, {casts, _}, _Ticket, History) ->
     {pause, note(overloaded, History)};
 judge({error, delayed}, _Operation, _Ticket, History) ->
     {pause, History};
+%% The poller has to tell this from a failure of the entity, after which it would pause for long.
+judge({error, {store_error, {rolled_back, _}} = Why}, Operation, none, History) when
+    Operation =:= wake; element(1, Operation) =:= audit
+->
+    {done, give_up(note(Why, History))};
 %% The entity's next copy pauses an alarm whose change the store has rejected.
 judge({error, Why}, wake, none, #history{failure = Last} = History) ->
     case holt_store_error:is_rejection(Why) andalso not holt_store_error:is_rejection(Last) of

@@ -31,7 +31,7 @@ store_failed(_Why, #machine{phase = {stopping, _}, state = none} = Machine) ->
 store_failed(Why, #machine{phase = {stopping, _}, waits = {load, _}} = Machine) ->
     store_failed(Why, Machine#machine{waits = none});
 store_failed(Why, #machine{phase = {stopping, _}} = Machine) ->
-    add({emit, {failed, Why}}, Machine);
+    add({emit, {failed, holt_store_error:original(Why)}}, Machine);
 store_failed(Why, #machine{phase = Phase, state = State} = Machine) when
     Phase =:= starting; State =:= none
 ->
@@ -39,20 +39,34 @@ store_failed(Why, #machine{phase = Phase, state = State} = Machine) when
 store_failed(overloaded, Machine) ->
     fail(overloaded, add({emit, overloaded}, Machine));
 store_failed(Why, Machine) ->
-    fail(Why, Machine).
+    fail(holt_store_error:original(Why), Machine).
 
 %% @doc Stops an entity that has got no value, and so gets no `terminate/2'.  The requests that wait
 %% would meet the same failure.
 -spec not_loaded(holt_entity:failure(), machine()) -> machine().
 not_loaded(Why, #machine{agenda = Agenda} = Machine) ->
     {Deliveries, Emptied} = holt_entity_streams:take_deliveries(Machine),
-    Refused = refuse_all([Request || #request{} = Request <- Agenda] ++ Deliveries, Why, Emptied),
+    Requests = [Request || #request{} = Request <- Agenda],
+    Casts = [Request || #request{operation = {casts, _}} = Request <- Requests],
+    OfCasts = for_casts(Why, Machine),
+    Others = (Requests -- Casts) ++ Deliveries,
+    Refused = refuse_all(Others, Why, refuse_all(Casts, OfCasts, Emptied)),
     Next =
         case Why of
             {outcome_unknown, _} -> Refused;
-            _ -> add({refuse_waiting, Why}, Refused)
+            _ -> add({refuse_waiting, Why, OfCasts}, Refused)
         end,
-    fail(Why, Next#machine{phase = starting}).
+    fail(holt_store_error:original(Why), Next#machine{phase = starting}).
+
+%% A trigger may refuse the load of one row for a while.  No cast is the cause, so they all wait.
+-spec for_casts(holt_entity:failure(), machine()) -> holt_entity:failure().
+for_casts({store_error, Reason} = Why, #machine{state = none}) ->
+    case holt_store_error:needs_trial(Reason) of
+        true -> {store_error, {rolled_back, Reason}};
+        false -> Why
+    end;
+for_casts(Why, _Machine) ->
+    Why.
 
 -spec fail(holt_entity:failure(), machine()) -> machine().
 fail(Why, #machine{seed = Seed, now = #now{ms = Now}} = Machine) ->

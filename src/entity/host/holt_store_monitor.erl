@@ -107,9 +107,8 @@ step(Event, #data{health = Before, hosts = Hosts} = Data) ->
     {Health, Effects} = holt_store_health:step(Event, Now, Before),
     Verdict = holt_store_health:verdict(Health),
     Question = holt_store_health:question(Health),
-    Awaited = holt_store_health:awaits(Health),
     Finding = finding(Health, Data#data.finding),
-    ok = holt_store_evidence:publish(Data#data.name, Awaited, Finding),
+    ok = holt_store_evidence:publish(Data#data.name, Health, Finding),
     [#{store := Store} | _] = maps:values(Hosts),
     ok = holt_store_outage:checked(Store, Data#data.name, Finding),
     _ = Verdict =:= holt_store_health:verdict(Before) orelse

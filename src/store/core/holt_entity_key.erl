@@ -4,7 +4,7 @@
 %% (include/holt/key.h), so every OTP release produces the same ones.
 -module(holt_entity_key).
 
--export([encode/1, decode/1, of_check/0]).
+-export([encode/1, decode/1, of_check/0, of_trial/1]).
 
 %% PostgreSQL indexes keys of up to 2,704 bytes.
 -define(BYTES_MAX, 2048).
@@ -26,10 +26,15 @@ decode(Key) ->
         error:badarg -> error
     end.
 
-%% @doc Returns the key with which holt tests a store.  It has no row.
+%% @doc Returns the key with which holt tests a store.  It has no state.
 -spec of_check() -> binary().
 of_check() ->
     iolist_to_binary(bytes('$holt_check')).
+
+%% @doc Returns one of the further keys of {@link holt_store_trial}.
+-spec of_trial(pos_integer()) -> binary().
+of_trial(Number) ->
+    iolist_to_binary(bytes({'$holt_check', Number})).
 
 -spec bytes(term()) -> iodata().
 bytes([]) ->

@@ -11,6 +11,10 @@
 %%
 %% If the store rejects the data of a merged write, its parts are written one by one.  The changes
 %% before the rejected one are thus stored, and those after it fail with `rolled_back'.
+%%
+%% An error that seems to be of the row may be of the whole table.  So the job waits for a trial
+%% ({@link holt_store_trial}), and fails with `rolled_back' unless that passes.  The table may have
+%% recovered just before the trial, so the row is blamed only if it is then refused again.
 -module(holt_writer_copy).
 
 -export([new/2, profile/1, key/1, lane/1, bytes/1, deadline/1, is_waiting/2]).
@@ -23,6 +27,8 @@
 -include("holt_writer.hrl").
 
 -define(BACKOFF, {1, 2, 200}).
+%% A store that answers so many trials with another error takes none, and the code has to decide.
+-define(TRIAL_ERRORS_MAX, 5).
 
 %% The role says what a failure means to the caller.  `change': its change is in this job.  `read':
 %% it has changed nothing.  `earlier': its change was in an earlier job.  `plain': it knows no
@@ -57,6 +63,8 @@
     %% The jobs that follow while a part of a rejected write is running or waiting.
     behind = [] :: [#job{}],
     is_paused = false :: boolean(),
+    trial = none ::
+        none | {due, Refusal :: term(), Errors :: non_neg_integer()} | {passed, term()} | failed,
     failure = none :: failure() | none
 }).
 
@@ -74,8 +82,11 @@ key(#copy{key = Key}) -> Key.
 
 %% @doc Returns the lane for the waiting job, if that can start.
 -spec lane(copy()) -> holt_writer_lanes:name() | none.
-lane(#copy{running = none, waiting = #job{} = Job, is_paused = false, profile = Profile}) ->
-    {Profile#profile.id, work(Job), Job#job.class};
+lane(#copy{running = none, waiting = #job{} = Job, is_paused = false, profile = Profile} = Copy) ->
+    case Copy#copy.trial of
+        {due, _, _} -> {Profile#profile.id, trial, Job#job.class};
+        _NoneOrPassed -> {Profile#profile.id, work(Job), Job#job.class}
+    end;
 lane(_Copy) ->
     none.
 
@@ -104,8 +115,7 @@ deadline(_Copy) -> none.
 
 -spec submit(#job{}, copy()) -> {[ack()], copy()}.
 submit(Job, #copy{failure = Why} = Copy) when Why =/= none ->
-    Result = {error, holt_store_error:original(Why)},
-    {[{Job#job.number, Result, replies(Job, {error, not_stored(Why)})}], Copy};
+    {[{Job#job.number, for_entity(Why, Copy), replies(Job, {error, not_stored(Why)})}], Copy};
 submit(Job, #copy{behind = [_ | _] = Behind} = Copy) ->
     {[], Copy#copy{behind = lists:droplast(Behind) ++ [merge(lists:last(Behind), Job)]}};
 submit(Job, #copy{waiting = #job{} = Waiting} = Copy) ->
@@ -131,6 +141,8 @@ cancel(Copy) ->
 -spec start(NowMs :: integer(), copy()) -> {[term()], copy()} | expired.
 start(Now, #copy{waiting = #job{operation = acquire, until = Until}}) when Until < Now ->
     expired;
+start(Now, #copy{waiting = Job, trial = {due, Refusal, _}} = Copy) ->
+    {[work(Job), Refusal], Copy#copy{running = Job, began_ms = Now, waiting = none}};
 start(Now, #copy{waiting = Job, key = Key, token = Token} = Copy) ->
     Arguments =
         case Job#job.operation of
@@ -149,6 +161,8 @@ start(Now, #copy{waiting = Job, key = Key, token = Token} = Copy) ->
     | {pause, Ms :: pos_integer(), copy()}
     | {again, copy()}
     | {remember, holt_writer_rejections:rejection(), {[ack()], copy()}}.
+finish(Result, _Duration, Now, #copy{trial = {due, Refusal, _}} = Copy) ->
+    end_trial(holt_store_error:judge_trial(Refusal, Result), Now, Copy);
 finish(ok, _Duration, _Now, #copy{began_ms = Ms} = Copy) ->
     succeed({confirmed, Ms}, Copy);
 finish({ok, Token, Data}, _Duration, _Now, #copy{running = #job{operation = acquire}} = Copy) ->
@@ -168,13 +182,10 @@ finish({unshared, _Reason}, _Duration, _Now, Copy) ->
     {again, repeat(Copy)};
 finish(fenced, _Duration, _Now, Copy) ->
     fail(fenced, Copy);
-finish({transient, Reason}, _Duration, Now, #copy{running = #job{attempts = Attempts}} = Copy) ->
-    #copy{waiting = #job{until = Until}} = Again = repeat(Copy),
-    Ms = holt_backoff:pause(Attempts, ?BACKOFF),
-    %% The callers are to learn of the failure, and not to time out.
-    case Until - Now > 2 * Ms of
-        true -> {pause, Ms, pause(Again)};
-        false -> refuse(Reason, Again)
+finish({transient, Reason}, _Duration, Now, Copy) ->
+    case back_off(Now, Copy) of
+        late -> refuse(Reason, repeat(Copy));
+        Paused -> Paused
     end;
 finish({Class, Reason} = Failure, _Duration, _Now, #copy{running = Job} = Copy) ->
     IsWrite = holt_writer_job:is_write(Job),
@@ -183,10 +194,46 @@ finish({Class, Reason} = Failure, _Duration, _Now, #copy{running = Job} = Copy) 
             true -> Copy#copy{running = doubt(Failure, Job)};
             false -> Copy
         end,
-    case IsWrite andalso holt_store_error:cause(Failure) of
-        row -> rejected(Reason, Noted);
-        _ -> fail({store_error, Reason}, Noted)
+    case {needs_trial(Reason, Copy), holt_store_error:cause(Failure)} of
+        {true, _} -> {again, repeat(Noted#copy{trial = {due, Reason, 0}})};
+        {false, row} when IsWrite -> rejected(Reason, Noted);
+        {false, _} -> fail({store_error, Reason}, Noted)
     end.
+
+%% The callers are to learn of the failure, and not to time out.
+-spec back_off(NowMs :: integer(), copy()) -> {pause, Ms :: pos_integer(), copy()} | late.
+back_off(Now, #copy{running = #job{attempts = Attempts}} = Copy) ->
+    #copy{waiting = #job{until = Until}} = Again = repeat(Copy),
+    Ms = holt_backoff:pause(Attempts, ?BACKOFF),
+    case Until - Now > 2 * Ms of
+        true -> {pause, Ms, pause(Again)};
+        false -> late
+    end.
+
+-spec needs_trial(Reason :: term(), copy()) -> boolean().
+needs_trial(Reason, #copy{trial = {passed, Refusal}} = Copy) ->
+    IsSame = holt_store_error:has_same_code(Reason, Refusal),
+    not IsSame andalso needs_trial(Reason, Copy#copy{trial = none});
+needs_trial(Reason, #copy{running = #job{parts = []} = Job}) ->
+    not lists:member(work(Job), [read, renew]) andalso holt_store_error:needs_trial(Reason);
+needs_trial(_Reason, _Merged) ->
+    false.
+
+-spec end_trial(passed | refused | undecided | other_error, NowMs :: integer(), copy()) ->
+    {[ack()], copy()} | {pause, Ms :: pos_integer(), copy()} | {again, copy()}.
+end_trial(refused, _Now, #copy{trial = {due, Refusal, _}} = Copy) ->
+    roll_back(Refusal, Copy#copy{trial = failed});
+end_trial(undecided, Now, Copy) ->
+    case back_off(Now, Copy) of
+        late -> end_trial(refused, Now, Copy);
+        Paused -> Paused
+    end;
+end_trial(other_error, Now, #copy{trial = {due, Refusal, Errors}} = Copy) when
+    Errors + 1 < ?TRIAL_ERRORS_MAX
+->
+    end_trial(undecided, Now, Copy#copy{trial = {due, Refusal, Errors + 1}});
+end_trial(_PassedOrImpossible, _Now, #copy{trial = {due, Refusal, _}} = Copy) ->
+    {again, repeat(Copy#copy{trial = {passed, Refusal}})}.
 
 -spec rejected(Reason :: term(), copy()) ->
     Failed | {again, copy()} | {remember, holt_writer_rejections:rejection(), Failed}
@@ -248,11 +295,11 @@ shed(#copy{waiting = Job} = Copy) ->
 
 -spec succeed(result(), copy()) -> {[ack()], copy()}.
 succeed(Result, #copy{running = Job, behind = []} = Copy) ->
-    {[ack(Job, Result)], Copy#copy{running = none}};
+    {[ack(Job, Result)], Copy#copy{running = none, trial = none}};
 %% This part has used up the token, so the merged write can no longer be stored.
 succeed(Result, #copy{running = Job, behind = Behind} = Copy) ->
     [Next | Later] = [Part#job{doubt = none} || Part <- Behind],
-    {[ack(Job, Result)], Copy#copy{running = none, waiting = Next, behind = Later}}.
+    {[ack(Job, Result)], Copy#copy{running = none, waiting = Next, behind = Later, trial = none}}.
 
 -spec fail(failure(), copy()) -> {[ack()], copy()}.
 fail({store_error, _} = Why, #copy{running = #job{operation = renew} = Job} = Copy) ->
@@ -271,12 +318,18 @@ fail(Latest, #copy{running = #job{doubt = First}} = Copy) ->
 -spec fail_all(failure(), copy()) -> {[ack()], copy()}.
 fail_all(Why, #copy{running = Running} = Copy) ->
     Failure = outcome(Why, Running),
-    Result = {error, holt_store_error:original(Failure)},
+    Result = for_entity(Failure, Copy),
     Acks = [
         {Job#job.number, Result, replies(Job, {error, outcome(Why, Job)})}
      || Job <- [Running | later_jobs(Copy)]
     ],
     {Acks, Copy#copy{running = none, waiting = none, behind = [], failure = Failure}}.
+
+%% An entity that is starting passes its failure on to the waiting requests, which are to outlast an
+%% outage.
+-spec for_entity(failure(), copy()) -> {error, failure()}.
+for_entity(Why, #copy{trial = failed}) -> {error, Why};
+for_entity(Why, _Copy) -> {error, holt_store_error:original(Why)}.
 
 -spec later_jobs(copy()) -> [#job{}].
 later_jobs(#copy{waiting = none, behind = Behind}) -> Behind;

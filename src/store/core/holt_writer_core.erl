@@ -337,7 +337,7 @@ start(Profile, #batch{lanes = Lanes} = Batch, #writer{next_id = Id, now = Now} =
         table = Table,
         is_apart = not may_share(Lane, Table, Writer),
         began_ms = Now,
-        limit_ms = Ms
+        limit_ms = limit_ms(Lane, Ms)
     },
     Started = Writer#writer{
         statements = maps:put(Id, Statement, Writer#writer.statements),
@@ -346,6 +346,11 @@ start(Profile, #batch{lanes = Lanes} = Batch, #writer{next_id = Id, now = Now} =
     },
     Calls = lists:reverse(Batch#batch.calls),
     add({start, Id, Entities, {holt_writer_lanes:operation(Lane), Calls}}, Started).
+
+%% A trial has three writes, and has to pass on a store that is merely slow.
+-spec limit_ms(holt_writer_lanes:name(), StoreMs :: pos_integer()) -> pos_integer().
+limit_ms({_, trial, _}, Ms) -> 3 * Ms;
+limit_ms(_Lane, Ms) -> Ms.
 
 %%--------------------------------------------------------------------
 %% Slow statements

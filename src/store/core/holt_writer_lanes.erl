@@ -23,7 +23,7 @@
 -type name() :: {holt_entity_store:id(), work(), class()}.
 -type class() :: call | background | poll.
 %% Small rows do not queue behind large ones.
--type work() :: holt_store:operation() | large_save | read.
+-type work() :: holt_store:operation() | large_save | read | trial.
 %% The lanes of a store that have entities: their length, and how long a new job would wait.
 -type load() :: #{{work(), class()} => {Length :: pos_integer(), Ms :: non_neg_integer()}}.
 -type entity() :: term().
@@ -67,7 +67,7 @@ save(Row) ->
         false -> save
     end.
 
--spec operation(name()) -> holt_store:operation() | read.
+-spec operation(name()) -> holt_store:operation() | read | trial.
 operation({_, large_save, _}) -> save;
 operation({_, Operation, _}) -> Operation.
 
@@ -136,15 +136,17 @@ companions({_, Work, Class} = Name, #lanes{turns = Turns, all = All}) ->
         table(Other, All) =:= Table
     ].
 
-%% Large rows gain little from sharing, and would make the statement slow.
+%% Large rows gain little from sharing, and would make the statement slow.  A trial is of one type.
 -spec table(name(), #{name() => #lane{}}) -> holt_entity_store:table() | none.
-table({_, Work, _}, _All) when Work =:= read; Work =:= large_save -> none;
+table({_, Work, _}, _All) when Work =:= read; Work =:= large_save; Work =:= trial -> none;
 table(Name, All) -> (map_get(Name, All))#lane.profile#profile.table.
 
 %% @doc Returns how many jobs of a lane may share a statement.
 -spec size_max(name(), lanes()) -> pos_integer().
 size_max({_, read, _}, _Lanes) ->
     1;
+size_max({_, trial, _}, _Lanes) ->
+    ?BATCH_MAX;
 size_max(Name, #lanes{all = All}) ->
     case map_get(Name, All) of
         #lane{profile = #profile{is_batching = true}, batch = Size} -> Size;

@@ -28,6 +28,9 @@ all() ->
         alarm_lets_calls_pass,
         named_alarm_lets_calls_pass,
         rejected_first_state_ends_retry,
+        casts_outlast_a_pause_of_all_writes,
+        casts_outlast_a_failing_audit,
+        row_that_cannot_be_loaded_is_no_outage,
         only_errors_of_the_row_are_final
     ] ++ holt_ct:extended([nodes_that_only_call_are_refused_too]).
 
@@ -134,10 +137,46 @@ reject_alarm(Key, Action, Config) ->
 
 rejected_first_state_ends_retry(Config) ->
     {ok, _} = sql(Config, <<"ALTER TABLE holt_store DROP CONSTRAINT house_rule">>),
-    constrain(Config, "due_ms IS NULL"),
+    constrain(Config, "position('alarmed' IN key) = 0 OR position('blank' IN data) > 0"),
     start(#{}),
     [{failed, Why}] = results([async(alarmed, {add, n}, ?RETRY)]),
     assert_refusal(Why).
+
+casts_outlast_a_pause_of_all_writes(Config) ->
+    outlast("BEFORE INSERT OR UPDATE OR DELETE ON holt_store", "P0001", Config).
+
+%% Loads and inserts pass, and the code is also that of the constraint.
+casts_outlast_a_failing_audit(Config) ->
+    outlast("AFTER UPDATE ON holt_store FOR EACH ROW WHEN (OLD.data <> NEW.data)", "23514", Config).
+
+outlast(Trigger, Code, Config) ->
+    start(#{}),
+    [1 = call(Id, {add, n}) || Id <- [active, passive]],
+    ok = holt_entity:stop(?E, passive),
+    refuse(Trigger, Code, Config),
+    Ids = [active, passive, new],
+    [cast(Id, Change) || Id <- Ids, Change <- [good(1), bad(), good(2)]],
+    Retry = async(retried, {add, n}, ?RETRY),
+    await_equal([store_down], fun problems/0),
+    ?assertMatch([{failed, {store_error, [_ | _]}}], results([async(plain, {add, n}, 30000)])),
+    {ok, _} = sql(Config, <<"DROP TRIGGER refusal ON holt_store">>),
+    ?assertEqual([1], results([Retry])),
+    [?assertMatch(#{log := [1, 2]}, holt_entity:call(?E, Id, get, ?RETRY)) || Id <- Ids],
+    await_equal([], fun problems/0),
+    OfTrials = <<"SELECT key FROM holt_store WHERE position('$holt_check' IN key) > 0">>,
+    await_equal({ok, []}, fun() -> sql(Config, OfTrials) end).
+
+row_that_cannot_be_loaded_is_no_outage(Config) ->
+    start(#{}),
+    1 = call(tenant, {add, n}),
+    ok = holt_entity:stop(?E, tenant),
+    Trigger = "BEFORE UPDATE ON holt_store FOR EACH ROW WHEN (position('tenant' IN OLD.key) > 0)",
+    refuse(Trigger, "P0001", Config),
+    cast(tenant, {add, n}),
+    ?assertMatch([{failed, {store_error, [_ | _]}}], results([async(tenant, get, ?RETRY)])),
+    ?assertNot(holt_store_outage:is_known(holt_ct_writer:store())),
+    {ok, _} = sql(Config, <<"DROP TRIGGER refusal ON holt_store">>),
+    ?assertEqual(#{n => 2}, call(tenant, get)).
 
 nodes_that_only_call_are_refused_too(Config) ->
     Type = holt_entity:child_spec(?E, #{store => holt_ct_postgres:store(#{}), settle_ms => 1}),
@@ -190,6 +229,17 @@ only_errors_of_the_row_are_final(_Config) ->
 constrain(Config, Check) ->
     Sql = ["ALTER TABLE holt_store ADD CONSTRAINT house_rule CHECK (", Check, ")"],
     {ok, _} = sql(Config, iolist_to_binary(Sql)).
+
+refuse(Trigger, Code, Config) ->
+    Function = [
+        "CREATE OR REPLACE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql",
+        [" AS $$ BEGIN RAISE 'refused' USING ERRCODE = '", Code, "'; END $$"]
+    ],
+    Create = ["CREATE TRIGGER refusal ", Trigger, " EXECUTE FUNCTION refuse()"],
+    [{ok, _} = sql(Config, iolist_to_binary(Sql)) || Sql <- [Function, Create]].
+
+problems() ->
+    [Kind || #{kind := Kind} <- map_get(problems, holt_cluster:status())].
 
 good(N) ->
     Test = self(),

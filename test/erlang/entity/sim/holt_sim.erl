@@ -23,7 +23,7 @@
 -define(IDS_MAX, 2000000).
 -define(FAULTS, [kill, stop, clock, messages, passivation, members, crash]).
 %% The map may lose changes if a node freezes or two copies run.
--define(SQL_FAULTS, [freeze, store, slow, outage, second_copy, constraint]).
+-define(SQL_FAULTS, [freeze, store, slow, outage, second_copy, constraint, write_pause]).
 -define(FOCUSES, [
     batches, batches, streams, streams, outage, backlog, senders, parting, herd, hot,
     alarms, erasure, constraint, failing, queued, waiting, deploys, readers, readers, steps
@@ -245,7 +245,7 @@ focus(outage, #{config := Config} = Settings) ->
         operator := none,
         load_ms := 3000,
         faults_ms := 3100,
-        faults := [outage],
+        faults := [one_of([outage, outage, write_pause])],
         outages := [70000]
     };
 %% Several alarms of one entity, which come due together, and some of which fail.
@@ -377,7 +377,7 @@ focus(constraint, Settings) ->
         entities := between(1, 2),
         depth := between(0, 1),
         load_ms := 20,
-        faults := [constraint]
+        faults := [constraint | [write_pause || chance(30)]]
     };
 %% Copies that stay active and are seldom called, beside others that write.
 focus(readers, #{config := Config, faults := Faults} = Settings) ->
@@ -514,6 +514,8 @@ inject(crash, Node) ->
     holt_sim_entity:kill([Copy || Copy <- holt_sim_entity:on(Node), chance(50)]);
 inject(outage, Node) ->
     holt_sim_sql:begin_outage(Node);
+inject(write_pause, _Node) ->
+    holt_sim_constraint:pause_writes();
 inject(lag, Node) ->
     holt_sim_map:lag(Node);
 inject(_OfEachMessage, _Node) ->

@@ -3,13 +3,18 @@
 %%
 %% It always rejects the values of some calls and ordinary casts.  Those of other messages pass once
 %% the faults are over, since alarms and stored casts would otherwise never finish.
+%%
+%% A trigger may also pause all writes once, with a code that an invalid row could have too.
 -module(holt_sim_constraint).
 
 -export([reason/0, draw/0, made/3, rejects/1, failed/2, ends_retries/2]).
+-export([pause_writes/0, unless_paused/2, acknowledged/1]).
 
 -import(holt_sim, [setting/1]).
 
 -include("holt_sim.hrl").
+
+-define(PAUSED, #{code => <<"P0001">>}).
 
 reason() ->
     #{code => <<"23505">>, constraint => <<"names">>}.
@@ -54,3 +59,24 @@ ends_retries(Id, Reason) ->
 
 violates(#{violates := Violates, continues := Later}) ->
     Violates orelse lists:any(fun violates/1, Later).
+
+%% The shortest pause ends between a refusal and its trial.  A trigger on the data lets loads pass.
+pause_writes() ->
+    Ms = holt_sim:one_of([4, 300, 6000, 70000]),
+    Pause = {holt_sim:one_of([[save], [acquire, save]]), holt_sim:now() + Ms},
+    holt_sim:note_trouble(Ms),
+    holt_sim:update(write_pause, Pause, fun(First) -> First end).
+
+unless_paused(Operation, Run) ->
+    {Operations, Until} = holt_sim:fetch(write_pause, {[], 0}),
+    case holt_sim:now() < Until andalso lists:member(Operation, Operations) of
+        true -> {rejected, ?PAUSED};
+        false -> Run()
+    end.
+
+%% No cast or alarm fails for the pause.  Other rules see to it that it ends no retry, and that no
+%% queue drops a cast.
+acknowledged({rejected, Source, Why}) ->
+    ?ENSURE(Why =/= {store_error, ?PAUSED}, {blamed_for_pause, Source});
+acknowledged(_Result) ->
+    ok.

@@ -302,13 +302,16 @@ effect(cancel_load, #copy{id = Id, node = Node}) ->
     holt_sim_store:to_writer(Node, {cancel, Id});
 effect({reply, From, Reply}, _Copy) ->
     holt_sim_client:reply(From, Reply);
-effect({refuse_waiting, Why}, #copy{id = Id, mailbox = Mailbox} = Copy) ->
+effect({refuse_waiting, Why, OfCasts}, #copy{id = Id, mailbox = Mailbox} = Copy) ->
     Calls = [
         Call
      || {request, #request{operation = {_, _}, ms = Ms}} = Call <- Mailbox, Ms =/= plain
     ],
     put({copy, Id}, Copy#copy{mailbox = Mailbox -- Calls}),
-    [holt_sim_client:reply(From, {error, Why}) || {request, #request{from = From}} <- Calls];
+    [
+        holt_sim_client:reply(From, {error, maps:get(Kind, #{casts => OfCasts}, Why)})
+     || {request, #request{operation = {Kind, _}, from = From}} <- Calls
+    ];
 effect({cast, Casts}, #copy{id = Id, node = Node}) ->
     [
         holt_sim_queue:cast(Node, Id, Receiver, Message)

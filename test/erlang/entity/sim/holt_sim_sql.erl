@@ -2,9 +2,10 @@
 %% @doc The simulator's database, which behaves as holt_store_postgres does.
 -module(holt_sim_sql).
 
--export([statement/4, poll/1, rows/0, begin_outage/1, outage/1, has_failed_alone/1]).
+-export([statement/4, trial/2, poll/1, rows/0, begin_outage/1, outage/1, has_failed_alone/1]).
 
 -import(holt_sim, [at/3, between/2, fetch/2, one_of/1, update/3]).
+-import(holt_sim_constraint, [unless_paused/2]).
 
 -include("holt_sim.hrl").
 
@@ -74,13 +75,23 @@ statement(save, Jobs, Process, Finish) ->
 statement(delete, Jobs, Process, Finish) ->
     write(fun delete/2, Jobs, Process, Finish);
 statement(Operation, Jobs, Process, Finish) ->
-    Run = fun() -> [read(Operation, Job, Call) || {Job, Call} <- Jobs] end,
+    Run = fun() ->
+        [unless_paused(Operation, fun() -> read(Operation, Job, Call) end) || {Job, Call} <- Jobs]
+    end,
     Answer = fun
         ({_, Results}) -> Finish(Results);
         (Failure) -> Finish([failure(Failure) || _ <- Jobs])
     end,
     Takeovers = [Job || Operation =:= acquire, Job <- Jobs],
     sql(Operation, Run, Process, covered(Takeovers, Process, Answer)).
+
+%% As holt_store_trial, whose row concerns no entity.
+trial(Process, Finish) ->
+    Run = fun() -> unless_paused(save, fun() -> ok end) end,
+    sql(save, Run, Process, fun
+        ({_, Result}) -> Finish(Result);
+        (Failure) -> Finish(failure(Failure))
+    end).
 
 %% As in holt_postgres_signer, the answer to a takeover waits for the signatures that have ended.
 %% Those are written beside the takeover, unless a fault comes between.
@@ -112,7 +123,8 @@ with_token(Job, _Reserved) ->
     Job.
 
 write(Write, Jobs, Process, Finish) ->
-    Run = fun() -> [Job =:= done orelse Write(Job, Call) || {Job, Call} <- Jobs] end,
+    Try = fun(Job, Call) -> unless_paused(save, fun() -> Write(Job, Call) end) end,
+    Run = fun() -> [Job =:= done orelse Try(Job, Call) || {Job, Call} <- Jobs] end,
     Answer = fun
         ({How, Results}) -> Finish([written(How, R, Job) || {R, Job} <- lists:zip(Results, Jobs)]);
         (Failure) -> Finish([written(Failure, failure(Failure), Job) || Job <- Jobs])

@@ -63,6 +63,10 @@ step(Node, Event) ->
     put({writer, Node}, Writer),
     lists:foreach(fun(Effect) -> execute(Effect, Node) end, Effects).
 
+execute({start, Id, Copies, {trial, _Refusals}}, Node) ->
+    put({is_shared, {Node, Id}}, false),
+    Finish = fun(Result) -> step(Node, {finished, Id, [Result || _ <- Copies], 0}) end,
+    holt_sim_sql:trial({Node, Id}, Finish);
 execute({start, Id, Copies, {Operation, Given}}, Node) ->
     Calls = [encoded(Operation, Call) || {_Type, Call} <- Given],
     IsShared = length(lists:ukeysort(1, Given)) > 1,
@@ -88,6 +92,7 @@ execute({start, Id, Copies, {Operation, Given}}, Node) ->
     end;
 execute({acknowledge, Copy, {Number, Result, Replies}}, _Node) ->
     holt_sim_jobs:acknowledged(Copy, Number, Result),
+    holt_sim_constraint:acknowledged(Result),
     case Result of
         {error, Why} -> holt_sim_states:failed(Copy, Number, Why);
         _ -> is_tuple(Result) andalso holt_sim_map:acknowledged(Copy)

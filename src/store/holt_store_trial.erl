@@ -1,0 +1,69 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Finds out whether a store refuses all rows of an entity type, or only one.
+%%
+%% PostgreSQL's error does not tell.  A trigger that pauses all writes, an audit table without a
+%% partition and the stop before a wraparound have the same codes as a bad row.  So a <em>trial</em>
+%% inserts, changes and deletes a blank row of that type.  Rewriting the refused row as it is would
+%% miss a trigger that fires only for changed data.
+%%
+%% A row that a failed trial leaves behind is due soon, and the poller has it removed.
+-module(holt_store_trial).
+
+-export([run/1]).
+
+%% Trials on one key fence each other, but each key may be left with a row.
+-define(KEYS, 64).
+
+-type store() :: holt_entity_store:store().
+-type result() :: holt_entity_store:result().
+
+%% @doc Runs one trial for these refusals, and returns its result for each.
+-spec run([holt_entity_store:call(), ...]) -> [result(), ...].
+run([{Store, _} | _] = Refusals) ->
+    {Saved, Deleted} =
+        case holt_store_evidence:takes_own_id(Store) of
+            true -> write(key(Store), Store);
+            false -> {ok, ok}
+        end,
+    Result = fun
+        ({_, [delete, Reason]}) -> report(Reason, Deleted, Store);
+        ({_, [_LoadOrSave, Reason]}) -> report(Reason, Saved, Store)
+    end,
+    lists:map(Result, Refusals).
+
+%% A custom store has been told of only one id of holt's own.
+-spec key(store()) -> holt_store:key().
+key(Store) ->
+    case holt_entity_store:is_postgres(Store) of
+        true -> holt_entity_key:of_trial(rand:uniform(?KEYS));
+        false -> holt_entity_key:of_check()
+    end.
+
+-spec write(holt_store:key(), store()) -> {Saved :: result(), Deleted :: result()}.
+write(Key, Store) ->
+    case save(perform(acquire, [Key, none], Store), Key, Store) of
+        {ok, Token, _Bytes} -> {ok, perform(delete, [Key, Token], Store)};
+        Failure -> {Failure, Failure}
+    end.
+
+-spec save(Acquired :: result(), holt_store:key(), store()) -> result().
+save({ok, Token, _Data}, Key, Store) ->
+    {Data, Due} = holt_entity_store:trial_row(Store),
+    perform(save, [Key, Token, Data, Due], Store);
+save(Failure, _Key, _Store) ->
+    Failure.
+
+-spec perform(holt_store:operation(), [term(), ...], store()) -> result().
+perform(Operation, Arguments, Store) ->
+    hd(holt_entity_store:perform(Operation, [{Store, Arguments}])).
+
+%% The health checks write nothing, so they pass in such an outage.
+-spec report(Reason :: term(), result(), store()) -> result().
+report(Reason, Result, Store) ->
+    case holt_store_error:judge_trial(Reason, Result) of
+        refused -> ok = holt_store_outage:failed(Store, entity, Reason, 0);
+        passed -> ok = holt_store_outage:succeeded(Store, entity);
+        _Neither -> ok
+    end,
+    Result.
