@@ -15,7 +15,8 @@ defmodule Holt.Migration do
   them in `change/0`. An invalid option raises `ArgumentError`.
 
   If a backup or another session has the table in use, a change logs that session's pid and waits
-  for it, while saves go on.
+  for it, while saves go on. An autovacuum is cancelled after the server's `deadlock_timeout`, 1 s
+  by default, unless it runs to prevent a wraparound. Saves go on during that wait too.
 
   holt does not depend on Ecto; your application does. See the
   [Phoenix guide](docs/guides/phoenix.md#migrations).

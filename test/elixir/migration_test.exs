@@ -104,6 +104,33 @@ defmodule Holt.MigrationTest do
     end
   end
 
+  test "each change cancels an autovacuum, and meanwhile holds up no save", %{db: db} do
+    start_slow_vacuums()
+    await_vacuum("oid")
+    {session, _pid} = transaction(db, "SET lock_timeout = 200; SET deadlock_timeout = '1h'")
+    [upgrade] = Holt.Store.Postgres.schema(from: 1, version: 2)
+    by_hand = Task.async(fn -> within(session).(upgrade) end)
+    :holt_ct.wait_until(fn -> select("mode FROM pg_locks WHERE NOT granted") != [] end)
+    sql(["INSERT INTO holt_store (kind, key) VALUES ('kind', 'key')"])
+    assert select("pg_cancel_backend(pid)::text FROM pg_locks WHERE NOT granted") == ["true"]
+    assert {:error, _cancelled} = Task.await(by_hand, 30_000)
+
+    for {steps, vacuumed} <- [
+          {:holt_postgres_schema.up(@table, 2), "oid"},
+          {:holt_postgres_schema.ensure_index(@table, ["price"], false), "oid"},
+          {:holt_postgres_schema.drop_index(@table, ["price"], false), "oid"},
+          {:holt_postgres_schema.ensure_index(@table, ["price"], true), "oid"},
+          {:holt_postgres_schema.drop_index(@table, ["price"], true), "oid"},
+          {:holt_postgres_schema.down(@table, 2), "oid"},
+          {:holt_postgres_schema.down(@table, 1), "reltoastrelid"}
+        ] do
+      before = {columns("holt_store"), indexes("holt_store")}
+      await_vacuum(vacuumed)
+      assert run(steps, timeout: 20_000) == :ok
+      assert {columns("holt_store"), indexes("holt_store")} != before
+    end
+  end
+
   test "a migration gives up at its timeout, and leaves the user's setting", %{db: db} do
     migrate(:holt_postgres_schema.up(@table, 1))
     {backup, pid} = transaction(db, "LOCK holt_store IN ACCESS SHARE MODE")
@@ -246,6 +273,30 @@ defmodule Holt.MigrationTest do
     text =~ part or await_warning(part)
   end
 
+  # Each vacuum would take minutes.
+  defp start_slow_vacuums do
+    slow =
+      for part <- ["", "toast."], setting <- ["delay = 100", "limit = 1"] do
+        "ALTER TABLE holt_store SET (#{part}autovacuum_vacuum_cost_#{setting})"
+      end
+
+    sql(Holt.Store.Postgres.schema() ++ slow)
+
+    sql([
+      "ALTER TABLE holt_store SET (fillfactor = 10), ALTER data SET STORAGE EXTERNAL",
+      "INSERT INTO holt_store (kind, key, data) SELECT 'kind', int4send(i), " <>
+        "repeat('x', 2500)::bytea FROM generate_series(1, 10000) AS i",
+      "ALTER SYSTEM SET autovacuum_naptime = 1",
+      "ALTER SYSTEM SET deadlock_timeout = 200",
+      "SELECT pg_reload_conf()::text"
+    ])
+  end
+
+  defp await_vacuum(column) do
+    running = "phase FROM pg_stat_progress_vacuum, pg_class WHERE relname = 'holt_store'"
+    :holt_ct.wait_until(fn -> select("#{running} AND relid = #{column}") != [] end, 60_000)
+  end
+
   defp migrate(steps), do: :ok = run(steps)
 
   defp run(steps, options \\ []) do
@@ -258,7 +309,7 @@ defmodule Holt.MigrationTest do
   defp transaction(db, statement) do
     {session, _prepared} = :holt_ct_postgres.connect(db.port)
     on_exit(fn -> Process.exit(session, :kill) end)
-    {:ok, ["BEGIN", _done]} = :pgsql.squery(session, "BEGIN; " <> statement)
+    {:ok, ["BEGIN" | _done]} = :pgsql.squery(session, "BEGIN; " <> statement)
     {:ok, [[pid]]} = within(session).("SELECT pg_backend_pid()::bigint")
     {session, pid}
   end

@@ -78,11 +78,16 @@ create(Table, Version) ->
 
 -spec upgrade(table()) -> [binary()].
 upgrade(Table) ->
+    {plain, Sql} = plain(lists:join(";\n", add_columns(Table))),
+    [Sql].
+
+-spec add_columns(table()) -> [iodata()].
+add_columns(Table) ->
     alter(Table, [["ADD COLUMN IF NOT EXISTS ", Name, " ", Type] || {Name, Type} <- ?OF_VERSION_2]).
 
--spec alter(table(), Changes :: [iodata()]) -> [binary()].
+-spec alter(table(), Changes :: [iodata()]) -> [iodata()].
 alter(Table, Changes) ->
-    [iolist_to_binary(["ALTER TABLE ", quoted(Table), " ", lists:join(", ", Changes)])].
+    [stop_vacuum(Table), ["ALTER TABLE ", quoted(Table), " ", lists:join(", ", Changes)]].
 
 %% @doc `IF NOT EXISTS' would not do: it needs the right to create what exists already, and in
 %% `ALTER TABLE' it takes a lock that holds up every save.
@@ -98,12 +103,14 @@ up({Schema, _} = Table, 1) ->
             [plain(provided(IsMissing, [["CREATE SCHEMA ", Quoted]])), Create]
     end;
 up(Table, 2) ->
-    up(Table, 1) ++ [{exclusive, provided([columns_of_version_2(Table), " < 3"], upgrade(Table))}].
+    Upgrade = provided([columns_of_version_2(Table), " < 3"], add_columns(Table)),
+    up(Table, 1) ++ [{exclusive, Upgrade}].
 
 %% @doc Reverts a version and the later ones.
 -spec down(table(), Version :: 1 | 2) -> [step()].
 down(Table, 1) ->
-    [{exclusive, ["DROP TABLE IF EXISTS ", quoted(Table)]}];
+    Drop = [stop_vacuum(Table), stop_toast_vacuum(Table), ["DROP TABLE ", quoted(Table)]],
+    [{exclusive, provided([oid(Table), " IS NOT NULL"], Drop)}];
 down(Table, 2) ->
     Drop = alter(Table, [["DROP COLUMN IF EXISTS ", Name] || {Name, _Type} <- ?OF_VERSION_2]),
     [{exclusive, provided([columns_of_version_2(Table), " > 0"], Drop)}].
@@ -151,6 +158,44 @@ plain(Block) ->
     {plain, iolist_to_binary(["DO $$ BEGIN ", Block, "; END $$"])}.
 
 %%--------------------------------------------------------------------
+%% Autovacuum
+
+%% PostgreSQL cancels an autovacuum only for a statement that has waited for `deadlock_timeout',
+%% which is too long to hold up saves.  This lock conflicts with a vacuum, but with no save.
+-spec stop_vacuum(table()) -> iodata().
+stop_vacuum(Table) ->
+    outwait_vacuum(["LOCK ", quoted(Table), " IN SHARE UPDATE EXCLUSIVE MODE"], Table).
+
+%% The large values of a table or partition have a vacuum of their own, which only a drop waits for.
+%% `LOCK' refuses a TOAST table, but a change of its options takes the same lock.
+-spec stop_toast_vacuum(table()) -> iodata().
+stop_toast_vacuum(Table) ->
+    Lock = [
+        "DECLARE part regclass; BEGIN FOR part IN",
+        [" WITH RECURSIVE parts (id) AS (SELECT ", oid(Table), "::oid"],
+        " UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = id)",
+        " SELECT id FROM parts JOIN pg_class ON pg_class.oid = id WHERE reltoastrelid <> 0 LOOP\n",
+        "EXECUTE 'ALTER TABLE ' || part || ' RESET (toast.autovacuum_enabled)'; END LOOP; END"
+    ],
+    outwait_vacuum(Lock, Table).
+
+%% Raises a short `lock_timeout' for one statement, unless a user's session is in the way.  That may
+%% be waiting for this one, as a concurrent index build does, and the server would abort either.
+-spec outwait_vacuum(Statement :: iodata(), table()) -> iodata().
+outwait_vacuum(Statement, Table) ->
+    [
+        "DECLARE given text := current_setting('lock_timeout'); BEGIN\n",
+        "PERFORM set_config('lock_timeout', (setting::bigint * 3 / 2)::text, true)",
+        " FROM pg_settings WHERE name = 'deadlock_timeout'\n",
+        "  AND extract(epoch FROM given::interval) * 1000 BETWEEN 1 AND setting::bigint * 3 / 2\n",
+        "  AND NOT EXISTS (SELECT FROM pg_locks JOIN pg_stat_activity USING (pid)",
+        [" WHERE granted AND datname = current_database() AND relation = ", oid(Table), "\n"],
+        "  AND usesysid IS NOT NULL AND pid <> pg_backend_pid() AND mode",
+        " NOT IN ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock', 'SIReadLock'));\n",
+        [Statement, ";\nPERFORM set_config('lock_timeout', given, true); END"]
+    ].
+
+%%--------------------------------------------------------------------
 %% Indexes on fields
 
 -spec index(table(), Fields :: [binary()], Concurrently :: boolean()) -> [binary()].
@@ -173,10 +218,11 @@ ensure_index({Schema, _} = Table, Fields, Concurrently) ->
             [Create, Analyze] = create_index(Table, Fields, "CONCURRENTLY IF NOT EXISTS "),
             [Check, {build, #{state => State, create => Create, drop => Drop, analyze => Analyze}}];
         false ->
+            Build = [stop_vacuum(Table) | create_index(Table, Fields, "")],
             [
                 Check,
                 {exclusive, provided(["(", State, ") = 0"], [Drop])},
-                {share, provided([Oid, " IS NULL"], create_index(Table, Fields, ""))}
+                {share, provided([Oid, " IS NULL"], Build)}
             ]
     end.
 
@@ -193,10 +239,13 @@ create_index(Table, Fields, Modifiers) ->
 
 -spec drop_index(table(), Fields :: [binary()], Concurrently :: boolean()) -> [step()].
 drop_index({Schema, _} = Table, Fields, Concurrently) ->
-    Index = quoted({Schema, index_name(Table, Fields)}),
+    Index = {Schema, index_name(Table, Fields)},
     case Concurrently of
-        true -> [{concurrent, <<"DROP INDEX CONCURRENTLY IF EXISTS ", Index/binary>>}];
-        false -> [{exclusive, <<"DROP INDEX IF EXISTS ", Index/binary>>}]
+        true ->
+            [{concurrent, <<"DROP INDEX CONCURRENTLY IF EXISTS ", (quoted(Index))/binary>>}];
+        false ->
+            Drop = [stop_vacuum(Table), ["DROP INDEX IF EXISTS ", quoted(Index)]],
+            [{exclusive, provided([oid(Index), " IS NOT NULL"], Drop)}]
     end.
 
 %% The hash tells `[seller, id]' from `[seller_id]', and two names apart that are cut short.
