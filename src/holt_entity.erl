@@ -130,8 +130,9 @@
 -type not_indexed() :: #{count := non_neg_integer(), first := [{id(), failure()}]}.
 %% How many rows {@link reindex/1} has left as they were, and the first 100 with their reasons.
 
--type not_migrated() :: not_indexed() | {older_members, [node(), ...]}.
-%% The states that {@link migrate_all/1} has left, or the members that have kept it from running.
+-type not_migrated() ::
+    not_indexed() | {older_members, [node(), ...]} | {unconnected_nodes, Count :: pos_integer()}.
+%% The states that {@link migrate_all/1} has left, or the nodes that have kept it from running.
 
 -type versions() :: #{(Version :: non_neg_integer()) | undecodable => Count :: pos_integer()}.
 %% The result of {@link versions/1}.
@@ -493,6 +494,11 @@ reindex(Module) ->
 %% `{error, {older_members, Nodes}}' while a hosting member has an older `version'
 %% or does not answer.
 %%
+%% With PostgreSQL, every node that has loaded an entity in the last minute has to answer, unless it
+%% has stopped gracefully. For those that were never members here, as in a release task, the result
+%% is `{error, {unconnected_nodes, Count}}': call it on a serving node instead. An idle, unconnected
+%% node cannot be seen.
+%%
 %% It runs `migrate/2' in a short-lived process for each state, with `load/1' and `index/1' if the
 %% type has an index, and rests half of the time. It activates no entity, never overwrites a newer
 %% save, keeps alarms, casts and expiry, and can be repeated. The states that it cannot migrate are
@@ -784,7 +790,12 @@ read(Module, {Function, Arguments}, Callbacks, Read) ->
 migrate({invalid, Cause}) ->
     {invalid, Cause};
 migrate(#{name := Module}) ->
-    case holt_entity_versions:survey(holt_entity_config:current(Module), []) of
+    Survey =
+        case holt_hosting:is_call_only(Module) of
+            true -> holt_entity_versions:survey(holt_entity_config:current(Module), [], []);
+            false -> {ok, []}
+        end,
+    case Survey of
         {ok, []} -> read(Module, {migrate_all, []}, ?LISTING, fun holt_entity_migration:run/1);
         Refusal -> {ok, Refusal}
     end.

@@ -36,13 +36,15 @@
 -type failed() :: holt_entity_sweep:failed().
 
 -spec run(config()) -> holt_target:result().
-run(Config) ->
+run(#{supervisor := Sup} = Config) ->
+    ok = holt_orders:await_ready(Sup),
     Read =
         case Config of
             #{is_postgres := true, sandbox := false} -> tokens;
             #{} -> data
         end,
     try
+        [] = with_process(Config, []),
         {ok, holt_entity_sweep:run(Read, fun(Query) -> page(Config, Query) end)}
     catch
         throw:{?MODULE, Result} -> Result
@@ -66,9 +68,11 @@ page(Config, #{read := Read} = Query) ->
 %% A rollback may begin at any page.  After a reload, `migrate/2' has made another version.
 -spec with_process(config(), [#change{}]) -> Ids :: [term()].
 with_process(#{version := Version} = Config, Changes) ->
-    Survey = holt_entity_versions:survey(Config, [Id || #change{id = Id} <- Changes]),
+    {Signers, Unknown} = holt_entity_signers:find(Config),
+    Survey = holt_entity_versions:survey(Config, [Id || #change{id = Id} <- Changes], Signers),
     case {holt_entity_config:version(Config), Survey} of
-        {Version, {ok, Ids}} -> Ids;
+        {Version, {ok, Ids}} when Unknown =:= 0 -> Ids;
+        {Version, {ok, _}} -> throw({?MODULE, {ok, {error, {unconnected_nodes, Unknown}}}});
         {Version, Refusal} -> throw({?MODULE, {ok, Refusal}});
         _Reloaded -> throw({?MODULE, {exit, {crashed, version_changed}}})
     end.

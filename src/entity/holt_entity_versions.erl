@@ -3,7 +3,7 @@
 %% @doc Finds the versions of a type's stored states, and those of its members' code.
 -module(holt_entity_versions).
 
--export([count/1, survey/2]).
+-export([count/1, survey/3]).
 %% For other nodes
 -export([local/2]).
 
@@ -32,32 +32,36 @@ add(#{stored := Stored}, Counts) ->
 
 %% @doc Returns those of the ids that have a process, if all hosting members have one version and
 %% that is not below the given one.  A member that is leaving counts, because it may still save.
-%% One that stays silent counts as older.
--spec survey(config(), Ids :: [term()]) -> survey().
-survey(#{supervisor := Sup} = Config, Ids) ->
+%% One that stays silent counts as older, and so does each of `Signers' that has been lost.
+-spec survey(config(), Ids :: [term()], Signers :: [node()]) -> survey().
+survey(#{supervisor := Sup} = Config, Ids, Signers) ->
     ok = holt_orders:await_ready(Sup),
-    survey(Config, Ids, holt_deadline:new(?SILENT_MS)).
+    survey(Config, Ids, Signers, holt_deadline:new(?SILENT_MS)).
 
--spec survey(config(), Ids :: [term()], holt_deadline:deadline()) -> survey().
-survey(#{name := Type, supervisor := Sup, version := Own} = Config, Ids, Deadline) ->
-    Nodes = lists:usort(holt_entity_remote:hosts(Sup)),
+-spec survey(config(), Ids :: [term()], Signers :: [node()], holt_deadline:deadline()) -> survey().
+survey(#{name := Type, supervisor := Sup, version := Own} = Config, Ids, Signers, Deadline) ->
+    %% A signer that has left gracefully meanwhile is no longer in the view.
+    Staying = [Node || Node <- holt_view:nodes(holt_view:all(Type)), lists:member(Node, Signers)],
+    Nodes = lists:usort(Staying ++ holt_entity_remote:hosts(Sup)),
     Answers = holt_remote:multicall(Nodes, holt_entity_versions, local, [Type, Ids], ?ASK_MS),
     Newest = lists:max([Own | [Version || {_, {ok, {Version, _}}} <- Answers]]),
     Current = [Node || {Node, {ok, {Version, _}}} <- Answers, Version =:= Newest],
-    IsAnySilent = lists:any(fun is_silent/1, Answers),
-    case {Nodes -- Current, IsAnySilent andalso holt_deadline:left(Deadline) > 0} of
+    Silent = [Node || {Node, {error, _}} <- Answers],
+    Lost = [Node || Node <- Silent, lists:member(Node, Staying), is_lost(Node, Type)],
+    case {Nodes -- Current, holt_deadline:left(Deadline)} of
         {[], _} ->
             {ok, lists:append([Found || {_, {ok, {_, Found}}} <- Answers])};
-        {_, true} ->
+        {_, LeftMs} when Silent =/= [], Lost =:= [], LeftMs > 0 ->
             ok = timer:sleep(?AGAIN_MS),
-            survey(Config, Ids, Deadline);
-        {Older, false} ->
+            survey(Config, Ids, Signers, Deadline);
+        {Older, _} ->
             {error, {older_members, Older}}
     end.
 
--spec is_silent({node(), {ok | error, term()}}) -> boolean().
-is_silent({_Node, {ok, _}}) -> false;
-is_silent({_Node, {error, _}}) -> true.
+-spec is_lost(node(), module()) -> boolean().
+is_lost(Node, Type) ->
+    holt_heartbeat:state(Node) =/= alive orelse
+        lists:member(Node, holt_view:nodes(holt_view:absent(Type))).
 
 %% @private
 %% Names travel in batches, so only an entity's own node is sure to know of it.

@@ -19,6 +19,7 @@
 -export([offers_index/1, select/2, count/2, count_range/2, index/3]).
 -export([survey/1, check_policy/1, describe/1, explain/1]).
 -export([offer_signature/3, signatures/1, sign/1, doubt_tokens/1]).
+-export([signers/1, has_signed/1, write_signatures/2]).
 %% For the processes that the types of a store share
 -export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/2]).
 -export([checker/1, trial_row/1]).
@@ -502,6 +503,18 @@ signatures(#store{handle = Handle, kind = Kind}) ->
 -spec sign(store()) -> ok | {error, term()}.
 sign(Store) ->
     call_helper(holt_postgres_signer, cover, [], Store).
+
+-spec signers(store()) -> success() | {error, term()}.
+signers(Store) ->
+    call_helper_repeatedly(holt_postgres_witness, signers, [], Store).
+
+-spec has_signed(store()) -> boolean().
+has_signed(#store{handle = Handle}) ->
+    holt_postgres_signer:has_signed(Handle).
+
+-spec write_signatures(store(), [holt_signature:signature(), ...]) -> success() | {error, term()}.
+write_signatures(Store, Signatures) ->
+    call_helper(holt_postgres_signer, write, [Signatures], Store).
 
 %% @doc Has the copies on this node check their tokens for a while.
 -spec doubt_tokens(store()) -> ok.

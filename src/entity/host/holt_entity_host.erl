@@ -121,7 +121,11 @@ terminate(Reason, #data{config = #{supervisor := Sup} = Config} = Data) ->
     #data{eviction = Eviction} = effect({gate, closed}, Data),
     _ = Reason =:= shutdown andalso holt_nif:children_tune(Sup, weight, 0),
     ok = holt_entity_eviction:finish(Eviction),
-    holt_entity_lease:release(Config).
+    ok = holt_entity_lease:release(Config),
+    case Reason of
+        shutdown -> holt_entity_signers:leave(Config);
+        _Crash -> ok
+    end.
 
 %% The scheduler announces the members again when a supervisor that is closed has restarted.
 -spec look(#data{}) -> #data{}.
@@ -182,6 +186,7 @@ step(Event, #data{hosting = Hosting} = Data) ->
 -spec effect(holt_entity_hosting:effect(), #data{}) -> #data{}.
 effect({gate, Gate}, #data{config = Config, balancer = Balancer} = Data) ->
     ok = holt_entity_gate:set(Gate, Config),
+    ok = holt_entity_signers:note_members(Config),
     _ = Gate =:= pending orelse holt_entity_lease:review(Config),
     _ = Balancer =:= none orelse exit(Balancer, kill),
     case Gate of

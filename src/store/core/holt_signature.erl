@@ -23,12 +23,15 @@
 -module(holt_signature).
 
 -export([new/4, anonymous/1, ring/1, kind/1, doubt_until/3]).
+-export([farewell/1, signers/3]).
 -export([valid_ms/0, kept_ms/0]).
 
 -export_type([signature/0, standing/0, seen/0]).
 
 -define(FORMAT, 1).
 -define(NO_RING, 0).
+-define(ANONYMOUS, 0).
+-define(FAREWELL, <<"$holt_left">>).
 -define(SIGNATURE(Kind, Actor, Ring, Names),
     <<?FORMAT, Size:16, Kind:Size/binary, Actor:64, Ring:64, Names/binary>>
 ).
@@ -62,7 +65,25 @@ encode(Kind, Actor, Ring, Versions) ->
 %% @doc Returns the signature of a writer that may take any row of a kind.
 -spec anonymous(Kind :: binary()) -> signature().
 anonymous(Kind) ->
-    new(Kind, 0, none, []).
+    new(Kind, ?ANONYMOUS, none, []).
+
+%% @doc Returns the signature by which a member shows that it has stopped gracefully.  No entity has
+%% its kind, so it casts doubt on no token.
+-spec farewell(holt_nif:actor()) -> signature().
+farewell(Actor) ->
+    new(?FAREWELL, Actor, none, []).
+
+%% @doc Returns the members that have signed for a kind in the last minute, and have no farewell.
+-spec signers(Kind :: binary(), seen(), NowMs :: integer()) -> [holt_nif:actor()].
+signers(Kind, Seen, Now) ->
+    lists:usort([
+        Actor
+     || {?SIGNATURE(Its, Actor, _, _), Until} <- Seen,
+        Its =:= Kind,
+        Actor =/= ?ANONYMOUS,
+        Until - ?VALID_MS > Now - ?KEPT_MS,
+        not lists:keymember(farewell(Actor), 1, Seen)
+    ]).
 
 %% @doc Identifies the members among which ids are placed.
 -spec ring([{holt_nif:actor(), Weight :: non_neg_integer()}]) -> pos_integer().

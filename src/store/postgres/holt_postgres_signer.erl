@@ -7,7 +7,7 @@
 %% beside its own work.
 -module(holt_postgres_signer).
 
--export([offer/3, start_renewal/1, cover/1, cover/2]).
+-export([offer/3, start_renewal/1, cover/1, cover/2, has_signed/1, write/2]).
 
 -export_type([signing/0, renewal/0]).
 
@@ -56,6 +56,12 @@ cover(Renewal, Handle) ->
             ok = await(Renewal),
             sign(ending(0, Handle), Handle)
     end.
+
+%% @doc Returns whether the table may still show a signature of this node.
+-spec has_signed(handle()) -> boolean().
+has_signed(Handle) ->
+    IsKept = fun(Until) -> holt_deadline:left(Until + holt_signature:kept_ms()) > 0 end,
+    lists:any(IsKept, maps:values(valid(Handle))).
 
 %% A copy that was killed may have a successor here, which its signature does not concern.
 -spec has_lost_copy(handle()) -> boolean().
@@ -121,7 +127,7 @@ sign([], _Handle) ->
     ok;
 sign(Signatures, #{scope := Scope} = Handle) ->
     Began = holt_deadline:now_ms(),
-    case write(Signatures, Handle) of
+    case write(Handle, Signatures) of
         {ok, AreStored} ->
             ok = holt_postgres_witness:note_support(AreStored, Handle),
             Kept = maps:filter(fun(_Signature, Until) -> Until > Began end, valid(Handle)),
@@ -131,10 +137,12 @@ sign(Signatures, #{scope := Scope} = Handle) ->
             {error, Reason}
     end.
 
+%% @doc Stores up to 128 signatures.
+%%
 %% A table that is partitioned by kind may serve the entities and yet take no signature.  The other
 %% nodes find that out too, and check their tokens.  They cannot know of a failure that passes.
--spec write([signature(), ...], handle()) -> {ok, AreStored :: boolean()} | {error, term()}.
-write(Signatures, Handle) ->
+-spec write(handle(), [signature(), ...]) -> {ok, AreStored :: boolean()} | {error, term()}.
+write(Handle, Signatures) ->
     {Size, Values} = holt_postgres_sql:padded([[Signature] || Signature <- Signatures]),
     case holt_postgres_query:send(Handle, {sign, Size}, Values) of
         {ok, Rows} ->

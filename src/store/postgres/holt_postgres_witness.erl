@@ -4,7 +4,7 @@
 %% come with each poll, and with a check of a token if the polls are far apart.
 -module(holt_postgres_witness).
 
--export([last/2, is_recent/2, note/4, doubt/1, note_support/2]).
+-export([last/2, is_recent/2, note/4, doubt/1, note_support/2, signers/1]).
 
 -export_type([look/0]).
 
@@ -60,3 +60,14 @@ doubt(#{scope := Scope}) ->
 note_support(IsSupported, #{scope := Scope} = Handle) ->
     _ = IsSupported orelse doubt(Handle),
     holt_node_facts:put({?MODULE, Scope, is_supported}, IsSupported).
+
+%% @doc Reads the table for {@link holt_signature:signers/3}.  No row has the empty kind and key.
+-spec signers(handle()) -> {ok, [holt_nif:actor()]} | {error, term()}.
+signers(#{kind := Kind} = Handle) ->
+    case holt_postgres_query:send(Handle, {token_and_signatures, 1}, [<<>>, <<>>]) of
+        {ok, Rows} ->
+            Seen = [{Signature, LeftMs} || [<<>>, Signature, LeftMs] <- Rows],
+            {ok, holt_signature:signers(Kind, Seen, 0)};
+        {error, Reason} ->
+            {error, Reason}
+    end.

@@ -16,6 +16,7 @@
 -define(FRESH_MS, 3000).
 -define(IDS, lists:seq(1, 20)).
 -define(SIGNATURES, " WHERE kind = '$holt_nodes'").
+-define(FAREWELLS, ?SIGNATURES " AND position('$holt_left' in data) > 0").
 %% A part of the statement that signs.
 -define(SIGN, <<"spare AS">>).
 
@@ -26,6 +27,8 @@ all() ->
     [
         rested_entities_ask_nothing_beside_a_peer,
         script_is_noticed,
+        unconnected_signer_stops_migrate_all,
+        lost_signer_stops_migrate_all,
         load_begins_before_the_call,
         passing_error_lets_no_load_go_unsigned,
         rows_of_signatures_are_reused_and_not_awaited
@@ -74,6 +77,41 @@ script_is_noticed(Config) ->
     rest(),
     ?assertEqual([2, 0, 1], read(Server, [changed, deleted, created])),
     ?assertEqual([2], add(Server, [only_read])).
+
+%% The first task halts, as `bin/app eval' does.
+unconnected_signer_stops_migrate_all(Config) ->
+    [Server, Task, NextTask] = [lone_node(#{version => Version}, Config) || Version <- [1, 2, 3]],
+    [1] = add(Server, ?IDS),
+    ?assertEqual({error, {unconnected_nodes, 1}}, migrate_all(Task)),
+    ?assertEqual([2], add(Server, ?IDS)),
+    ok = holt_test:shutdown(Server),
+    await(fun() -> farewells(Config) =:= 1 end),
+    ?assertEqual(ok, migrate_all(Task)),
+    ok = holt_test:kill(Task),
+    ?assertEqual(ok, migrate_all(NextTask)),
+    ?assertEqual(#{3 => 20}, call(NextTask, holt_entity, versions, [?E])).
+
+%% The node that leaves stores no farewell, like one of release 0.7.0.  The new one never meets it.
+lost_signer_stops_migrate_all(Config) ->
+    #{nodes := [A, Leaving] = Nodes, cluster := Cluster} = cluster(2, children(#{}, Config)),
+    [await(fun() -> call(Node, holt_ct_types, are_able, [?E, Nodes]) end) || Node <- Nodes],
+    [1] = add(A, [id_on(A), id_on(Leaving)]),
+    hold(Leaving, ?SIGN),
+    ok = holt_test:shutdown(Leaving),
+    sql(Config, "DELETE FROM holt_store" ?FAREWELLS),
+    [A, New] = ready([A, holt_test:add_node(Cluster)]),
+    ?assertEqual(ok, migrate_all(New)),
+
+    ok = holt_test:kill(A),
+    ?assertEqual({error, {older_members, [A]}}, migrate_all(New)),
+    sql(Config, "UPDATE holt_store SET lease_until = lease_until - interval '61 s'" ?SIGNATURES),
+    ?assertEqual(ok, migrate_all(New)).
+
+migrate_all(Node) ->
+    call(Node, holt_entity, migrate_all, [?E]).
+
+farewells(Config) ->
+    length(sql(Config, "SELECT token FROM holt_store" ?FAREWELLS)).
 
 one_check_vouches_for_all_between_long_polls(Config) ->
     A = lone_node(#{poll_ms => 3600000}, Config),

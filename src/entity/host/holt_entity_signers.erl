@@ -1,0 +1,123 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Finds the nodes that use a type's rows in PostgreSQL, connected or not, by their signatures
+%% ({@link holt_signature}).
+%%
+%% A signature outlasts its node, so a graceful stop has to be told from a lost connection.  There
+%% are two proofs of one:
+%%
+%% <ul>
+%% <li>The node has stored a farewell.  Release 0.7.0 stores none, and the write may fail.</li>
+%% <li>A member has seen the node leave.  One that is lost stays in the view, as absent.</li>
+%% </ul>
+-module(holt_entity_signers).
+
+-export([find/1]).
+%% For the host
+-export([note_members/1, leave/1]).
+%% For other nodes
+-export([departed/1]).
+
+-define(ASK_MS, 2000).
+-define(FAREWELL_MS, 500).
+%% The size of the largest statement.
+-define(FAREWELLS_MAX, 128).
+-define(REMEMBERED_MAX, 256).
+
+-type config() :: holt_entity_config:config().
+-type actor() :: holt_nif:actor().
+
+%% @doc Returns the signers of the last minute that have not left gracefully: the nodes of those
+%% that are or were members, and the number of the others.
+-spec find(holt_entity_pages:config()) -> {[node()], Unknown :: non_neg_integer()}.
+find(#{is_postgres := true, sandbox := false, name := Type, store := Store} = Config) ->
+    Signers = holt_entity_pages:answer(holt_entity_store:signers(Store)),
+    Known = [Its || #{actor := Actor} = Its <- holt_view:all(Type), lists:member(Actor, Signers)],
+    {holt_view:nodes(Known), length(without_departed(Signers -- actors(Known), Config))};
+find(_WithoutSignatures) ->
+    {[], 0}.
+
+%% This node may have joined after the signer had left.
+-spec without_departed([actor()], holt_entity_pages:config()) -> [actor()].
+without_departed([], _Config) ->
+    [];
+without_departed(Signers, #{name := Type, supervisor := Sup}) ->
+    Nodes = holt_entity_remote:hosts(Sup),
+    Answers = holt_remote:multicall(Nodes, holt_entity_signers, departed, [Type], ?ASK_MS),
+    Signers -- lists:append([Departed || {_Node, {ok, Departed}} <- Answers]).
+
+%% @doc Returns the members that this node has seen leave, and its own earlier incarnations.
+-spec departed(module()) -> [actor()].
+departed(Type) ->
+    View = holt_nif:info(Type),
+    {Own, Peers} = remembered(Type, View),
+    (Own ++ Peers) -- actors(holt_view:all(View)).
+
+%% @doc Remembers the present members.  A lost one is dropped, since the view forgets it some day.
+-spec note_members(config()) -> ok.
+note_members(#{is_postgres := true, sandbox := false, name := Type}) ->
+    case holt_nif:info(Type) of
+        #{actor := Actor} = View ->
+            {Own, Peers} = remembered(Type, View),
+            Met = actors(holt_view:present(View)) ++ (Peers -- actors(holt_view:absent(View))),
+            holt_node_facts:put({?MODULE, met, Type}, {latest([Actor | Own]), latest(Met)});
+        {invalid, _Stopped} ->
+            ok
+    end;
+note_members(_WithoutSignatures) ->
+    ok.
+
+%% A new incarnation begins with an empty view, which says nothing about the earlier one's peers.
+-spec remembered(module(), holt_view:source()) -> {Own :: [actor()], Peers :: [actor()]}.
+remembered(Type, View) ->
+    case {holt_node_facts:get({?MODULE, met, Type}), View} of
+        {{[Actor | _] = Own, Peers}, #{actor := Actor}} -> {Own, Peers};
+        {{Own, _Peers}, _Restarted} -> {Own, []};
+        {none, _} -> {[], []}
+    end.
+
+-spec latest([actor()]) -> [actor()].
+latest(Actors) ->
+    lists:sublist(lists:uniq(Actors), ?REMEMBERED_MAX).
+
+-spec actors([holt_view:actor()]) -> [actor()].
+actors(Members) ->
+    [Actor || #{actor := Actor} <- Members].
+
+%% @doc Stores the farewell of a type whose entities have stopped.  When the VM stops, the last type
+%% of a table stores those of all, so that the stop does not take a round trip per type.
+-spec leave(config()) -> ok.
+leave(#{is_postgres := true, sandbox := false, name := Type, store := Store} = Config) ->
+    Key = {?MODULE, farewells, holt_entity_store:monitor(Store)},
+    Own = [
+        holt_signature:farewell(Actor)
+     || holt_entity_store:has_signed(Store), #{actor := Actor} <- [holt_nif:info(Type)]
+    ],
+    Farewells = Own ++ holt_node_facts:take(Key, []),
+    case is_followed(Config) andalso length(Farewells) < ?FAREWELLS_MAX of
+        true -> holt_node_facts:put(Key, Farewells);
+        false -> write(Farewells, Store)
+    end;
+leave(_WithoutSignatures) ->
+    ok.
+
+-spec is_followed(config()) -> boolean().
+is_followed(#{name := Type, store := Store}) ->
+    Tables = [
+        holt_entity_store:monitor(Its)
+     || #{name := Other, store := Its, sandbox := false} <- holt_entity_config:hosted(),
+        Other =/= Type
+    ],
+    element(1, init:get_status()) =:= stopping andalso
+        lists:member(holt_entity_store:monitor(Store), Tables).
+
+%% A slow write goes on beside the rest of the stop.
+-spec write([holt_signature:signature()], holt_entity_store:store()) -> ok.
+write([], _Store) ->
+    ok;
+write(Farewells, Store) ->
+    {_, Monitor} = spawn_monitor(holt_entity_store, write_signatures, [Store, Farewells]),
+    receive
+        {'DOWN', Monitor, process, _, _} -> ok
+    after ?FAREWELL_MS -> ok
+    end.
