@@ -40,8 +40,11 @@ survey(#{supervisor := Sup} = Config, Ids, Signers) ->
 
 -spec survey(config(), Ids :: [term()], Signers :: [node()], holt_deadline:deadline()) -> survey().
 survey(#{name := Type, supervisor := Sup, version := Own} = Config, Ids, Signers, Deadline) ->
-    %% A signer that has left gracefully meanwhile is no longer in the view.
-    Staying = [Node || Node <- holt_view:nodes(holt_view:all(Type)), lists:member(Node, Signers)],
+    %% A signer may have left gracefully meanwhile.
+    Staying = [
+        Node
+     || #{member := {_, Node}, paused := false} <- holt_view:all(Type), lists:member(Node, Signers)
+    ],
     Nodes = lists:usort(Staying ++ holt_entity_remote:hosts(Sup)),
     Answers = holt_remote:multicall(Nodes, holt_entity_versions, local, [Type, Ids], ?ASK_MS),
     Newest = lists:max([Own | [Version || {_, {ok, {Version, _}}} <- Answers]]),

@@ -8,7 +8,8 @@
 %%
 %% <ul>
 %% <li>The node has stored a farewell.  Release 0.7.0 stores none, and the write may fail.</li>
-%% <li>A member has seen the node leave.  One that is lost stays in the view, as absent.</li>
+%% <li>A member has seen the node leave, or stop its holt application.  One that is lost stays in
+%%     the view, as absent and not paused.</li>
 %% </ul>
 -module(holt_entity_signers).
 
@@ -33,7 +34,8 @@
 find(#{is_postgres := true, sandbox := false, name := Type, store := Store} = Config) ->
     Signers = holt_entity_pages:answer(holt_entity_store:signers(Store)),
     Known = [Its || #{actor := Actor} = Its <- holt_view:all(Type), lists:member(Actor, Signers)],
-    {holt_view:nodes(Known), length(without_departed(Signers -- actors(Known), Config))};
+    Staying = [Its || #{paused := false} = Its <- Known],
+    {holt_view:nodes(Staying), length(without_departed(Signers -- actors(Known), Config))};
 find(_WithoutSignatures) ->
     {[], 0}.
 
