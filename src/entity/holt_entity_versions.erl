@@ -63,8 +63,8 @@ survey(#{name := Type, supervisor := Sup, version := Own} = Config, Ids, Signers
 
 -spec is_lost(node(), module()) -> boolean().
 is_lost(Node, Type) ->
-    holt_heartbeat:state(Node) =/= alive orelse
-        lists:member(Node, holt_view:nodes(holt_view:absent(Type))).
+    Absent = [Its || #{member := {_, Its}, paused := false} <- holt_view:absent(Type)],
+    holt_heartbeat:state(Node) =/= alive orelse lists:member(Node, Absent).
 
 %% @private
 %% Names travel in batches, so only an entity's own node is sure to know of it.

@@ -36,6 +36,7 @@ all() ->
         holt_ct:extended([
             one_check_vouches_for_all_between_long_polls,
             late_load_signs_again,
+            migrate_all_around_a_deploy_from_0_7,
             load_with_valid_signature_passes_hung_renewal,
             slow_early_load_needs_no_check,
             first_save_of_a_killed_copy_is_noticed,
@@ -106,6 +107,23 @@ lost_signer_stops_migrate_all(Config) ->
     ?assertEqual({error, {older_members, [A]}}, migrate_all(New)),
     sql(Config, "UPDATE holt_store SET lease_until = lease_until - interval '61 s'" ?SIGNATURES),
     ?assertEqual(ok, migrate_all(New)).
+
+migrate_all_around_a_deploy_from_0_7(Config) ->
+    case holt_ct_release:missing("0.7.0") of
+        false -> deploy_from(holt_ct_release:args("0.7.0"), Config);
+        Why -> {skip, Why}
+    end.
+
+deploy_from(Args, Config) ->
+    Cluster = holt_test:start_cluster(1, #{children => children(#{}, Config), args => Args}),
+    [Old] = ready(map_get(nodes, Cluster)),
+    [1] = add(Old, ?IDS),
+    ?assertEqual({error, {unconnected_nodes, 1}}, migrate_all(lone_node(#{version => 2}, Config))),
+    New = holt_test:add_node(Cluster, #{children => children(#{version => 2}, Config), args => []}),
+    _ = ready([Old, New]),
+    ?assertEqual({error, {older_members, [Old]}}, migrate_all(New)),
+    ok = holt_test:shutdown(Old),
+    ?assertEqual({ok, 0}, {migrate_all(New), farewells(Config)}).
 
 migrate_all(Node) ->
     call(Node, holt_entity, migrate_all, [?E]).
