@@ -50,7 +50,7 @@ count(#{name := Type}, Node) ->
         Count -> Count
     end.
 
-%% @doc With another placement, only the name keeps a node from starting a second copy.
+%% @doc With another placement, activations wait for the peers' names ({@link holt_entity_rivals}).
 -spec send_in_batches(config()) -> ok.
 send_in_batches(#{name := Type, placement := hash}) ->
     _ = holt_nif:linger(Type, ?BATCH_MS),

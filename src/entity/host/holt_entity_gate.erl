@@ -19,20 +19,29 @@
 -type check() :: {first, Skipped :: [holt_nif:member()]} | any.
 %% An entity, and the change of the registry that has given it its name.
 -type holder() :: {pid(), holt_nif:actor(), holt_nif:seq()}.
-%% `closed': this member takes no entities.  `pending': it is about to.  `not_first': it knows of
-%% a member that the caller does not.
+%% `closed': this member takes no entities.  `pending': it is about to, or another process is
+%% starting this one.  `not_first': it knows of a member that the caller does not.
 -type refusal() :: closed | pending | not_first.
 -type result() ::
     {entered, holder(), holt_signature:standing() | none} | {taken, holder()} | refusal().
--type gate() ::
-    {holt_entity_hosting:gate(), Host :: pid(), Leader :: pid(), holt_entity_witness:signatures()}.
+
+%% The record's name is the key of its row.
+-record(gate, {
+    state :: holt_entity_hosting:gate(),
+    host = self() :: pid(),
+    leader = group_leader() :: pid(),
+    signatures = none :: holt_entity_witness:signatures(),
+    rivals = [] :: [node()]
+}).
+
+-type gate() :: #gate{}.
 
 %% @doc Creates the table.  The peers see this member before its host has started, and must not pass
 %% over it meanwhile.  A call-only node has no host.
 -spec new_table(config()) -> ok.
 new_table(#{host := Table}) ->
     Table = ets:new(Table, [named_table, public, {read_concurrency, true}]),
-    Pending = {gate, pending, self(), group_leader(), none},
+    Pending = #gate{state = pending},
     _ = holt_options:is_hosting() andalso ets:insert(Table, Pending),
     ok.
 
@@ -40,7 +49,8 @@ new_table(#{host := Table}) ->
 -spec set(holt_entity_hosting:gate(), config()) -> ok.
 set(Gate, #{host := Table} = Config) ->
     Signatures = holt_entity_witness:gate_changes(Gate, Config),
-    true = ets:insert(Table, {gate, Gate, self(), group_leader(), Signatures}),
+    Rivals = holt_entity_reservation:rivals(Gate, Config),
+    true = ets:insert(Table, #gate{state = Gate, signatures = Signatures, rivals = Rivals}),
     holt_wait:wake(Table, gate).
 
 %% @doc Returns everything about the members that a change of view may alter.  The registry and
@@ -69,7 +79,7 @@ enter(#{host := Table} = Config, Id, Check, Caller) ->
 -spec read(Table :: atom()) -> gate() | none.
 read(Table) ->
     try ets:lookup(Table, gate) of
-        [{gate, Gate, Host, Leader, Signatures}] -> {Gate, Host, Leader, Signatures};
+        [Gate] -> Gate;
         [] -> none
     catch
         error:badarg -> none
@@ -78,10 +88,10 @@ read(Table) ->
 %% The caller may have met this member first.  Until this one has met the caller's, it may take
 %% itself for alone, and its empty map for complete.
 -spec if_met(Caller :: node(), Gate) -> Gate when Gate :: gate() | none.
-if_met(Caller, {{open, {Members, _Named, _HasQuorum}}, Host, Leader, _Signatures} = Gate) ->
+if_met(Caller, #gate{state = {open, {Members, _Named, _HasQuorum}}} = Gate) ->
     case lists:any(fun({{_, Node}, _, _, _}) -> Node =:= Caller end, Members) of
         true -> Gate;
-        false -> {pending, Host, Leader, none}
+        false -> Gate#gate{state = pending}
     end;
 if_met(_Caller, Gate) ->
     Gate.
@@ -89,7 +99,7 @@ if_met(_Caller, Gate) ->
 %% A request that has waited out a freeze of this node would take the name from the entity's
 %% successor.
 -spec try_enter(gate() | none, config(), Id :: term(), check()) -> result() | again.
-try_enter({{open, ViewId}, Host, _Leader, _Signatures} = Gate, Config, Id, Check) ->
+try_enter(#gate{state = {open, ViewId}, host = Host} = Gate, Config, Id, Check) ->
     case {holt_heartbeat:waking_ms(), view_id(Config)} of
         {0, ViewId} ->
             claim_if_first(Gate, Config, Id, Check);
@@ -99,22 +109,39 @@ try_enter({{open, ViewId}, Host, _Leader, _Signatures} = Gate, Config, Id, Check
         {_Waking, _} ->
             pending
     end;
-try_enter({pending, _Host, _Leader, _Signatures}, _Config, _Id, _Check) ->
+try_enter(#gate{state = pending}, _Config, _Id, _Check) ->
     again;
 try_enter(_ClosedOrNone, _Config, _Id, _Check) ->
     closed.
 
 -spec claim_if_first(gate(), config(), Id :: term(), check()) -> result().
 claim_if_first(Gate, Config, Id, any) ->
-    claim(Gate, Config, Id, any);
+    claim_before_rivals(Gate, Config, Id, any);
 claim_if_first(Gate, #{supervisor := Sup} = Config, Id, {first, Skipped} = Check) ->
     case holt_distribution:in_line(Sup, Id, Skipped) of
-        {ok, {Sup, Node}} when Node =:= node() -> claim(Gate, Config, Id, Check);
+        {ok, {Sup, Node}} when Node =:= node() -> claim_before_rivals(Gate, Config, Id, Check);
         _ -> not_first
     end.
 
+%% The rivals' answers count only in the view in which they were asked, and not after a freeze.
+-spec claim_before_rivals(gate(), config(), Id :: term(), check()) -> result().
+claim_before_rivals(#gate{rivals = []} = Gate, Config, Id, Check) ->
+    claim(Gate, Config, Id, Check);
+claim_before_rivals(#gate{rivals = Rivals} = Gate, #{name := Type} = Config, Id, Check) ->
+    Claim = fun() ->
+        case holt_heartbeat:waking_ms() =:= 0 andalso is_current(Gate, Config) of
+            true -> claim(Gate, Config, Id, Check);
+            false -> pending
+        end
+    end,
+    IsPassive = holt_nif:whereis(Type, Id) =:= undefined,
+    case IsPassive andalso holt_entity_reservation:hold(Config, Id, Rivals, Claim) of
+        Lost when Lost =:= false; Lost =:= give_way -> holder(holt_nif:locate(Type, Id));
+        Result -> Result
+    end.
+
 -spec claim(gate(), config(), Id :: term(), check()) -> result().
-claim({_Open, _Host, _Leader, Signatures} = Gate, #{name := Type} = Config, Id, Check) ->
+claim(#gate{signatures = Signatures} = Gate, #{name := Type} = Config, Id, Check) ->
     case holt_nif:claim(Type, Id, <<>>, self(), new) of
         {ok, Actor, Seq} ->
             Standing = standing(Signatures, Config, Id, Check, Seq),
@@ -138,10 +165,9 @@ standing({First, Other}, #{supervisor := Sup}, Id, Check, Seq) ->
 %% The process takes its name and link, and then looks again.  A peer that synchronizes, or a host
 %% that evicts, does the reverse.  So one of the two sees the other.
 -spec confirm(gate(), Entered :: result(), config()) -> result().
-confirm({{open, ViewId}, Host, Leader, _Signatures} = Gate, Entered, Config) ->
-    #{name := Type, host := Table} = Config,
+confirm(#gate{host = Host, leader = Leader} = Gate, Entered, #{name := Type} = Config) ->
     true = link(Host),
-    case read(Table) =:= Gate andalso view_id(Config) =:= ViewId of
+    case is_current(Gate, Config) of
         true ->
             true = group_leader(Leader, self()),
             _ = put('$ancestors', [Host, Type]),
@@ -150,6 +176,10 @@ confirm({{open, ViewId}, Host, Leader, _Signatures} = Gate, Entered, Config) ->
             pending
     end.
 
+-spec is_current(gate(), config()) -> boolean().
+is_current(#gate{state = {open, ViewId}} = Gate, #{host := Table} = Config) ->
+    read(Table) =:= Gate andalso view_id(Config) =:= ViewId.
+
 -spec holder(Located :: tuple() | none) -> {taken, holder()} | pending.
 holder({Pid, _Value, Actor, _Birth, Seq}) -> {taken, {Pid, Actor, Seq}};
-holder(_JustExited) -> pending.
+holder(_ExitedOrYetToStart) -> pending.

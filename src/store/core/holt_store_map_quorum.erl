@@ -24,7 +24,8 @@ is_saved({0, 0}, {Daemons, Acked}) -> Acked >= min(1, Daemons);
 is_saved({_Nodes, Acked}, _Daemons) -> Acked > 0.
 
 %% @doc Returns whether a load has enough answers.  `Peers' includes those that have gone since this
-%% node last had all their writes.  With one of them, every peer that is reachable has to answer.
+%% node last had all their writes, and a joiner that it may not have met.  With one of them, every
+%% peer that is reachable has to answer.
 %%
 %% So they have before the load finds no state.  A first save that has timed out may be on one node
 %% alone.  It would outrank the state that this load leads to, and with it acknowledged changes.

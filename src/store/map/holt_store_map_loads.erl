@@ -62,9 +62,10 @@ await_versions(Answers, #{name := Map, loads := Table}, Key, Deadline) ->
 %% After `again' the peers that have failed to answer may have gone.
 -spec ask_peers(handle(), holt_store:key(), holt_deadline:deadline()) ->
     #{peer() => version()} | again.
-ask_peers(#{name := Map, loads := Server}, Key, Deadline) ->
+ask_peers(#{name := Map, loads := Server} = Handle, Key, Deadline) ->
     {Reachable, Unreachable} = holt_store_map_peers:by_reach(Map),
-    Peers = lists:usort(Reachable ++ Unreachable ++ holt_store_map_trust:known_peers(Server)),
+    Met = lists:usort(Reachable ++ Unreachable ++ holt_store_map_trust:known_peers(Server)),
+    Peers = [joiner || holt_store_map_peers:may_miss_joiner(Handle, Met)] ++ Met,
     IsEnough = fun(Answers) ->
         holt_store_map_quorum:has_heard_enough(Peers, Reachable, version(Map, Key), Answers)
     end,

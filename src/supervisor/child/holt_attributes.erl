@@ -6,17 +6,20 @@
 %% has said, the weight too: a member that is drained weighs 0, and gets its own weight back.
 %%
 %% The bytes are the term `{Weight, Labels}'.  A member of an entity type has `{Weight, Status}' in
-%% the place of the weight.
+%% the place of the weight.  If it does not place by hash, one more byte follows the term, where
+%% earlier releases ignore it.
 -module(holt_attributes).
 
 -export([parse/1, set/2, begin_with/2, restore/1, all/1, takes_children/1]).
 -export([given_weight/1, set_status/2, status/1, status_of/2, statuses/1]).
+-export([mark_other_placement/1, places_by_hash/1]).
 
 -export_type([status/0]).
 
 %% HOLT_LABELS_BYTES_MAX of include/holt/children.h, less what stands around them.
 -define(LABELS_BYTES_MAX, 1000).
 -define(WEIGHT_MAX, 16#ffffffff).
+-define(OTHER_PLACEMENT, <<1>>).
 
 -type said() :: #{weight => non_neg_integer(), labels => map()}.
 %% See holt_entity_hosting.
@@ -52,7 +55,7 @@ set(Name, Attributes) ->
         {ok, Said} ->
             {_, Before} = own(Name),
             #{weight := Weight} = All = maps:merge(decode(Before), Said),
-            case holt_nif:children_tune(Name, labels, encode(All, status(Before))) of
+            case write(Name, All, status(Before), suffix(Before)) of
                 ok when is_map_key(weight, Said) -> holt_nif:children_tune(Name, weight, Weight);
                 Answer -> Answer
             end;
@@ -83,7 +86,17 @@ given_weight(Name) ->
 -spec set_status(Name :: atom(), status()) -> ok | holt_nif:invalid().
 set_status(Name, Status) ->
     {_, Said} = own(Name),
-    holt_nif:children_tune(Name, labels, encode(decode(Said), Status)).
+    write(Name, decode(Said), Status, suffix(Said)).
+
+%% @doc Publishes that this member places entities otherwise than by hash.
+-spec mark_other_placement(Name :: atom()) -> ok | holt_nif:invalid().
+mark_other_placement(Name) ->
+    {_, Said} = own(Name),
+    write(Name, decode(Said), status(Said), ?OTHER_PLACEMENT).
+
+-spec places_by_hash(Said :: binary()) -> boolean().
+places_by_hash(Said) ->
+    suffix(Said) =/= ?OTHER_PLACEMENT.
 
 %% @doc Returns the status in a member's bytes.
 -spec status(Said :: binary()) -> status().
@@ -132,6 +145,20 @@ own(Name) ->
     case is_list(Members) andalso lists:keyfind({Name, node()}, 1, Members) of
         {_, _, Weight, Said} -> {Weight, Said};
         false -> {0, <<>>}
+    end.
+
+-spec write(atom(), holt_cluster:attributes(), status(), binary()) -> ok | holt_nif:invalid().
+write(Name, Attributes, Status, Suffix) ->
+    holt_nif:children_tune(Name, labels, <<(encode(Attributes, Status))/binary, Suffix/binary>>).
+
+-spec suffix(Said :: binary()) -> binary().
+suffix(Said) ->
+    try
+        <<131, 104, 2, _/binary>> = Said,
+        {_Pair, Used} = binary_to_term(Said, [used]),
+        binary:part(Said, Used, byte_size(Said) - Used)
+    catch
+        error:_ -> <<>>
     end.
 
 -spec encode(holt_cluster:attributes(), status()) -> binary().

@@ -10,17 +10,25 @@
 %% A member of an entity type has a status before it meets a peer, so that no peer chooses it
 %% before it can run entities.  For the same reason a call-only member has its weight by then.
 -spec init(ok | adopted, holt_options:config()) -> {ok, Name :: atom()}.
-init(Opened, #{name := Name, children := #{attributes := Attributes}}) ->
+init(Opened, #{name := Name, children := #{attributes := Attributes} = Children}) ->
     _ = holt_hosting:is_call_only(Name) andalso holt_nif:children_tune(Name, weight, 0),
     case Opened =:= ok andalso holt_fenced:is_fenced(Name) of
         true ->
             ok = holt_attributes:begin_with(Name, Attributes),
+            ok = publish_placement(Name, map_get(distribution, Children)),
             ok = holt_attributes:set_status(Name, unable);
         false ->
             ok
     end,
     ok = holt_admission:enable(Name),
     {ok, Name}.
+
+-spec publish_placement(Name :: atom(), holt_distribution:distribution()) ->
+    ok | holt_nif:invalid().
+publish_placement(_Name, uniform) -> ok;
+publish_placement(_Name, uniform_quorum) -> ok;
+publish_placement(_Name, {static_quorum, _Count}) -> ok;
+publish_placement(Name, _NotByHash) -> holt_attributes:mark_other_placement(Name).
 
 -spec handle(holt_kind:event(), Name :: atom()) -> {ok, atom()} | unknown.
 handle({call, versions, From}, Name) ->

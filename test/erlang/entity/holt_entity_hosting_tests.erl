@@ -5,6 +5,9 @@
 %%
 %% In a run with callers, each node has one that may overrule the members.  Weights then arrive
 %% within a tick, and names and synchronizations still take any time.
+%%
+%% In a run with rivals, some nodes start entities wherever they are called, and one may join late.
+%% Questions and answers come in any order, or twice, or never.
 -module(holt_entity_hosting_tests).
 
 -include_lib("eunit/include/eunit.hrl").
@@ -12,6 +15,7 @@
 -define(NODES, [a, b, c]).
 -define(SEEDS, 400).
 -define(CALLER_SEEDS, 200).
+-define(RIVAL_SEEDS, 200).
 -define(STEPS, 800).
 
 -record(node, {
@@ -30,7 +34,11 @@
     sync = none,
     is_warming_up = false,
     caught_up = [],
-    refusals = holt_entity_refusals:new()
+    refusals = holt_entity_refusals:new(),
+    %% The view in which a process has found the gate open, and has yet to reserve.
+    entering = none,
+    %% The number of the reservation, its view, and each rival's answer or `asked'.
+    reservation = none
 }).
 
 no_seed_breaks_a_rule_test_() ->
@@ -55,6 +63,32 @@ no_caller_starts_a_second_copy_test_() ->
 entities_start_twice_if_any_old_refusal_counts_test_() ->
     Play = fun() -> [play_callers(Seed, hasty) || Seed <- lists:seq(1, ?CALLER_SEEDS)] end,
     {timeout, 120, ?_assertError({started_twice, _}, Play())}.
+
+no_rival_starts_a_second_copy_test_() ->
+    {timeout, 120, fun() ->
+        Starts = [play_rivals(Seed, none) || Seed <- lists:seq(1, ?RIVAL_SEEDS)],
+        ?assert(lists:sum(Starts) > 2 * ?RIVAL_SEEDS)
+    end}.
+
+each_step_of_a_reservation_is_needed_test_() ->
+    Play = fun(Flaw) -> [play_rivals(Seed, Flaw) || Seed <- lists:seq(1, ?RIVAL_SEEDS)] end,
+    [
+        {lists:flatten(io_lib:write(Flaw)), {timeout, 120, ?_assertError({Rule, _}, Play(Flaw))}}
+     || {Flaw, Rule} <- [
+            {none_asks, started_twice},
+            {hash_does_not_ask, started_twice},
+            {outdated_view, started_twice},
+            {{give_way, names}, started_twice},
+            {{names_after_reservation, names}, started_twice},
+            {{give_way, names_after_reservation}, never_started}
+        ]
+    ].
+
+placement_by_hash_asks_no_peer_test() ->
+    Members = maps:from_keys(?NODES, #{can_host => true, places_by_hash => true}),
+    ?assertEqual([], holt_entity_rivals:rivals(a, Members)),
+    CallOnly = #{can_host => false, places_by_hash => false},
+    ?assertEqual([b], holt_entity_rivals:rivals(a, Members#{c := CallOnly})).
 
 caller_overrules_members_that_keep_refusing_test() ->
     Plan = fun(Answers) ->
@@ -231,7 +265,7 @@ deliver(Kind, Peer, Name, #{nodes := Nodes} = World) ->
     Next =
         case {Kind, Nodes} of
             {entry, #{Peer := #node{entries = All}}} ->
-                Node#node{seen = Seen#{Peer := min(length(All), map_get(Peer, Seen) + 1)}};
+                Node#node{seen = Seen#{Peer => min(length(All), maps:get(Peer, Seen, 0) + 1)}};
             {claim, #{Peer := #node{claims = All}}} ->
                 Count = min(length(All), map_get(Peer, Claims) + 1),
                 Node#node{seen_claims = Claims#{Peer := Count}};
@@ -333,7 +367,8 @@ claim(Id, Name, World) ->
         false when Copies =/= [] ->
             error({started_twice, {Id, Name, Copies}});
         false ->
-            ?assertEqual([], (?NODES -- maps:keys(members(Name, World))) -- Node#node.caught_up),
+            Lost = (?NODES -- names(World)) -- maps:keys(members(Name, World)),
+            ?assertEqual([], Lost -- Node#node.caught_up),
             replace(Name, Node#node{claims = [Id | Claims], running = [Id | Running]}, World)
     end.
 
@@ -351,6 +386,156 @@ first(Id, Members) ->
      || {Name, #{weight := Weight}} <- maps:to_list(Members), Weight > 0
     ],
     element(2, lists:max([{0, none} | Scores])).
+
+%%--------------------------------------------------------------------
+%% Rivals, which all want one entity
+
+play_rivals(Seed, Flaw) ->
+    rand:seed(exsss, Seed),
+    Joiner = pick([none | ?NODES]),
+    Nodes = maps:from_list([{Name, before_join(Name, Joiner)} || Name <- ?NODES]),
+    World = #{
+        now => 0,
+        fault => fun(Effect) -> Effect end,
+        nodes => Nodes,
+        flaw => Flaw,
+        joiner => Joiner,
+        by_hash => pick([[], [], [a], [b], [a, c], [b, c]]),
+        reservations => 0,
+        messages => []
+    },
+    Slow = pick(?NODES),
+    Step = fun(_, Next) ->
+        case {pick(rival_actions()), pick(?NODES), rand:uniform(30)} of
+            {reserve, Slow, Draw} when Draw > 1 -> Next;
+            {Action, Name, _} -> act_rival(Action, Name, Next)
+        end
+    end,
+    Played = lists:foldl(Step, lists:foldl(fun look/2, World, ?NODES), lists:seq(1, 2 * ?STEPS)),
+    ok = check_progress(Seed, Played),
+    lists:sum([length((node_of(Name, Played))#node.claims) || Name <- ?NODES]).
+
+before_join(Joiner, Joiner) -> #node{};
+before_join(_Name, Joiner) -> #node{seen = maps:from_keys(?NODES -- [Joiner], 1)}.
+
+rival_actions() ->
+    case rand:uniform(50) of
+        1 -> [{weigh, 0}, {weigh, 1}, {weigh, 1}, {weigh, 5}, fail, join];
+        2 -> [give_up, repeat];
+        3 -> [agree];
+        N when N < 22 -> [{deliver, entry}, {deliver, claim}, {deliver, claim}, sync, passivate];
+        _ -> [enter, reserve, message, message, message, finish]
+    end.
+
+%% Once the faults are over, one of the members starts the entity, although all keep trying.
+check_progress(Seed, Played) ->
+    Passive = settle(all_act([join, {weigh, 1}, passivate], 1, Played)),
+    World = all_act([enter, reserve, message, message, finish], 100, Passive),
+    case [Name || Name <- ?NODES, (node_of(Name, World))#node.running =/= []] of
+        [_] -> ok;
+        [] -> error({never_started, Seed})
+    end.
+
+all_act(Actions, Rounds, World) ->
+    Steps = [{Action, Name} || _ <- lists:seq(1, Rounds), Action <- Actions, Name <- ?NODES],
+    lists:foldl(fun({Action, Name}, Next) -> act_rival(Action, Name, Next) end, World, Steps).
+
+act_rival(agree, _Name, World) ->
+    all_act([probe, {deliver, entry}, sync, sync], 5, World);
+act_rival(join, _Name, World) ->
+    World#{joiner := none};
+act_rival({deliver, Kind}, Name, #{joiner := Joiner} = World) ->
+    deliver(Kind, pick(?NODES -- [Name, Joiner]), Name, World);
+act_rival(enter, Name, #{by_hash := ByHash} = World) ->
+    Members = members(Name, World),
+    IsChosen = not lists:member(Name, ByHash) orelse first(1, Members) =:= Name,
+    case node_of(Name, World) of
+        #node{gate = {open, Members}, entering = none} = Node when IsChosen ->
+            replace(Name, Node#node{entering = Members}, World);
+        _ ->
+            World
+    end;
+act_rival(reserve, Name, World) ->
+    case node_of(Name, World) of
+        #node{entering = #{} = View, reservation = none} = Node ->
+            reserve(Name, View, replace(Name, Node#node{entering = none}, World));
+        _ ->
+            World
+    end;
+act_rival(Action, _Name, #{messages := []} = World) when Action =:= message; Action =:= repeat ->
+    World;
+act_rival(message, _Name, #{messages := Messages} = World) ->
+    Message = pick(Messages),
+    take(Message, World#{messages := lists:delete(Message, Messages)});
+act_rival(repeat, _Name, #{messages := Messages} = World) ->
+    post(pick(Messages), World);
+act_rival(finish, Name, World) ->
+    finish((node_of(Name, World))#node.reservation, Name, World);
+act_rival(give_up, Name, World) ->
+    set_reservation(none, Name, World);
+act_rival(Action, Name, World) ->
+    act(Action, Name, World).
+
+%% As holt_entity_reservation.
+reserve(Name, View, #{reservations := Number} = World) ->
+    Rivals = rivals(Name, View, World),
+    Reservation = {Number, View, maps:from_keys(Rivals, asked)},
+    Reserved = set_reservation(Reservation, Name, World#{reservations := Number + 1}),
+    lists:foldl(fun post/2, Reserved, [{question, Name, Number, Rival} || Rival <- Rivals]).
+
+rivals(Name, View, #{flaw := Flaw, by_hash := ByHash}) ->
+    Describe = fun(Of, _) -> #{can_host => true, places_by_hash => lists:member(Of, ByHash)} end,
+    case {Flaw, lists:member(Name, ByHash)} of
+        {none_asks, _} -> [];
+        {hash_does_not_ask, true} -> [];
+        _ -> holt_entity_rivals:rivals(Name, maps:map(Describe, View))
+    end.
+
+take({question, Asker, Number, Rival}, #{flaw := Flaw} = World) ->
+    #node{reservation = Own} = node_of(Rival, World),
+    Next =
+        case flawed(holt_entity_rivals:answer(Rival, Asker, Own =/= none), Flaw) of
+            names -> {names_after, none};
+            names_after_reservation -> {names_after, element(1, Own)};
+            give_way -> {answer, give_way}
+        end,
+    post({Next, Asker, Number, Rival}, World);
+take({{names_after, Awaited}, Asker, Number, Rival} = Message, World) ->
+    case node_of(Rival, World) of
+        #node{reservation = {Awaited, _, _}} -> post(Message, World);
+        #node{claims = Claims} -> post({{answer, length(Claims)}, Asker, Number, Rival}, World)
+    end;
+take({{answer, Answer}, Asker, Number, Rival}, World) ->
+    case (node_of(Asker, World))#node.reservation of
+        {Number, _, #{Rival := asked}} when Answer =:= give_way ->
+            set_reservation(none, Asker, World);
+        {Number, View, #{Rival := asked} = Answers} ->
+            set_reservation({Number, View, Answers#{Rival := Answer}}, Asker, World);
+        _EndedOrAnswered ->
+            World
+    end.
+
+flawed(Answer, {Answer, Instead}) -> Instead;
+flawed(Answer, _Flaw) -> Answer.
+
+finish(none, _Name, World) ->
+    World;
+finish({_Number, View, Answers}, Name, #{flaw := Flaw} = World) ->
+    #node{gate = Gate, seen_claims = Seen} = node_of(Name, World),
+    HasNames = fun({Rival, Count}) -> Count =/= asked andalso map_get(Rival, Seen) >= Count end,
+    IsCurrent = Gate =:= {open, View} andalso members(Name, World) =:= View,
+    Ended = set_reservation(none, Name, World),
+    case lists:all(HasNames, maps:to_list(Answers)) of
+        true when IsCurrent; Flaw =:= outdated_view -> claim(1, Name, Ended);
+        true -> Ended;
+        false -> World
+    end.
+
+set_reservation(Reservation, Name, World) ->
+    change(Name, fun(Node) -> Node#node{reservation = Reservation} end, World).
+
+post(Message, #{messages := Messages} = World) ->
+    World#{messages := [Message | Messages]}.
 
 %%--------------------------------------------------------------------
 %% The host
