@@ -85,6 +85,16 @@
 
 -type started() :: {ok, pid()} | {ok, pid(), Info :: term()}.
 
+%% Like ?ANSWER, for a child that may be given by a via name.
+-define(CHILD_ANSWER(Result, Arguments),
+    case Result of
+        {invalid, {bad_via, _} = Bad} ->
+            erlang:error(badarg, Arguments, holt_explain_error:info(Bad));
+        Other ->
+            ?ANSWER(Other, Arguments)
+    end
+).
+
 %% How long a drain waits for the peers to acknowledge its moves.
 -define(BARRIER_MS, 5000).
 
@@ -356,40 +366,44 @@ await_record(Name, Id, Deadline) ->
         _ -> ok
     end.
 
-%% @doc Stops a child, given by id or pid, on whichever node it runs, and removes it.
+%% @doc Stops a child, given by id, pid or via tuple, on whichever node it runs, and removes it.
+%%
+%% A via tuple of a holt registry also finds a child that is restarting or in quarantine, if its
+%% last successful start took that name. A child whose id is that very tuple comes first.
 %%
 %% Unlike in OTP, this also deletes the specification, so the id can be reused. The child gets the
 %% exit signal `shutdown' and the shutdown time of its specification. Returns `ok' once its names
 %% are gone on the caller's node, or `{error, not_found}'. A restarting child is found by its last
 %% pid, and so is a child that has moved within the last minute. A child that has restarted or
-%% failed over has a new pid: look it up again, or use its id. A child that traps exits may
+%% failed over has a new pid: use its id or its via tuple. A child that traps exits may
 %% terminate itself, or a child that is terminating it, also in `terminate/2'; such a call returns
 %% at once. An entity is passivated; if it still runs after a minute, the result is
 %% `{error, timeout}'.
 -spec terminate_child(supervisor(), pid() | Id :: term()) -> ok | {error, not_found | timeout}.
 terminate_child(Sup, Child) ->
     Terminate = fun(Name) -> give(Name, Child, stop) end,
-    ?ANSWER(on(Sup, terminate_child, [Child], Terminate), [Sup, Child]).
+    ?CHILD_ANSWER(on(Sup, terminate_child, [Child], Terminate), [Sup, Child]).
 
 %% @doc Removes a child that is not running, such as a quarantined one, so that it is never
-%% restarted.
+%% restarted. It is given by id or via tuple, as in {@link terminate_child/2}.
 %%
 %% Returns `ok', `{error, running}' or `{error, not_found}'. A child that is moving is waited
 %% for, and is removed only if it does not run afterwards.
 -spec delete_child(supervisor(), Id :: term()) -> ok | {error, running | not_found}.
 delete_child(Sup, Id) ->
     Delete = fun(Name) -> give(Name, Id, delete) end,
-    ?ANSWER(on(Sup, delete_child, [Id], Delete), [Sup, Id]).
+    ?CHILD_ANSWER(on(Sup, delete_child, [Id], Delete), [Sup, Id]).
 
 %% @doc Restarts a child now that is quarantined, in its backoff, or queued after a failover.
 %%
 %% Returns the result of its start function, `{error, running}' or `{error, not_found}'. It waits
 %% for a child that is between two members, and returns `{error, restarting}' if none takes it.
+%% The child is given by id or via tuple, as in {@link terminate_child/2}.
 -spec restart_child(supervisor(), Id :: term()) ->
     started() | {error, running | not_found | term()}.
 restart_child(Sup, Id) ->
     Restart = fun(Name) -> restarted(give(Name, Id, restart), Name, Id) end,
-    ?ANSWER(on(Sup, restart_child, [Id], Restart), [Sup, Id]).
+    ?CHILD_ANSWER(on(Sup, restart_child, [Id], Restart), [Sup, Id]).
 
 %% @doc Returns `{Id, Pid, Type, Modules}' for every child in the cluster, from the local replica.
 %%
@@ -463,14 +477,7 @@ explain(Sup, Child) ->
             true -> holt_singleton_explain:explain(Sup, Child);
             false -> on(Sup, explain, [Child], Explain)
         end,
-    case Result of
-        {invalid, {bad_via, _} = Cause} ->
-            erlang:error(badarg, [Sup, Child], holt_explain_error:info(Cause));
-        {invalid, Cause} ->
-            ?BADARG(Cause, [Sup, Child]);
-        _ ->
-            Result
-    end.
+    ?CHILD_ANSWER(Result, [Sup, Child]).
 
 %%--------------------------------------------------------------------
 %% Moving children
@@ -637,6 +644,14 @@ start_here(Name, _Id, Child, Config) ->
 
 -spec give(atom(), pid() | term(), holt_orders:order()) -> term().
 give(Name, Child, Order) ->
+    Give = fun(PidOrId) -> give_child_or_entity(Name, PidOrId, Order) end,
+    case {Give(Child), Child} of
+        {{error, not_found}, {via, Module, Via}} -> holt_child_via:give(Name, Module, Via, Give);
+        {Answer, _} -> Answer
+    end.
+
+-spec give_child_or_entity(atom(), pid() | term(), holt_orders:order()) -> term().
+give_child_or_entity(Name, Child, Order) ->
     case holt_entity_children:find(Name, Child) of
         {ok, Id, Pid} when Order =:= stop -> holt_entity_children:passivate(Name, Id, Pid);
         {ok, _Id, _Pid} -> {error, running};

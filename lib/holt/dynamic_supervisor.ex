@@ -268,12 +268,15 @@ defmodule Holt.DynamicSupervisor do
   end
 
   @doc """
-  Stops the child `pid` on whichever node it runs, and removes it from the supervisor.
+  Stops a child, given by pid or via tuple, on whichever node it runs, and removes it.
+
+  A via tuple of a holt registry also finds a child that is restarting or in quarantine, if its last
+  successful start took that name. One whose registry is not running raises `ArgumentError`.
 
   The child gets the exit signal `:shutdown` and the shutdown time of its specification. Returns
   `:ok` once its names are gone on the caller's node, or `{:error, :not_found}`. A restarting child
   is found by its last pid, and so is a child that has moved within the last minute. A child that
-  has restarted or failed over has a new pid: look it up again. A child that traps exits may
+  has restarted or failed over has a new pid: use its via tuple. A child that traps exits may
   terminate itself, or a child that is terminating it, also in `terminate/2`; such a call returns at
   once.
 
@@ -286,15 +289,16 @@ defmodule Holt.DynamicSupervisor do
       iex> Holt.DynamicSupervisor.terminate_child(Doc.Terminate, pid)
       {:error, :not_found}
   """
-  @spec terminate_child(supervisor(), pid()) :: :ok | {:error, :not_found | :timeout}
-  defdelegate terminate_child(supervisor, pid), to: :holt_supervisor
+  @spec terminate_child(supervisor(), pid() | {:via, module(), term()}) ::
+          :ok | {:error, :not_found | :timeout}
+  defdelegate terminate_child(supervisor, child), to: :holt_supervisor
 
   @doc """
   Restarts a child now that is quarantined, in its backoff, or queued after a failover.
 
   Returns the result of its start function, `{:error, :running}` or `{:error, :not_found}`. It waits
-  for a child that is between two members, and returns `{:error, :restarting}` if none takes it. A
-  quarantined child's id is in `which_children/1`.
+  for a child that is between two members, and returns `{:error, :restarting}` if none takes it.
+  Pass the child's via tuple, or the id that `which_children/1` shows during a quarantine.
   """
   @spec restart_child(supervisor(), id :: term()) ::
           {:ok, pid()} | {:ok, pid(), term()} | {:error, :running | :not_found | term()}
@@ -304,8 +308,8 @@ defmodule Holt.DynamicSupervisor do
   Removes a child that is not running, such as a quarantined one, so that it is never restarted.
 
   Returns `:ok`, `{:error, :running}` or `{:error, :not_found}`. A child that is moving is waited
-  for, and is removed only if it does not run afterwards. A quarantined child's id is in
-  `which_children/1`.
+  for, and is removed only if it does not run afterwards. Pass the child's via tuple, or the id that
+  `which_children/1` shows during a quarantine.
   """
   @spec delete_child(supervisor(), id :: term()) :: :ok | {:error, :running | :not_found}
   defdelegate delete_child(supervisor, id), to: :holt_supervisor

@@ -169,7 +169,10 @@ defmodule Holt.Supervisor do
   defdelegate start_child(supervisor, child_spec), to: Holt.DynamicSupervisor
 
   @doc """
-  Stops a child, given by id or pid, on whichever node it runs, and removes it.
+  Stops a child, given by id, pid or via tuple, on whichever node it runs, and removes it.
+
+  A via tuple of a holt registry also finds a child that is restarting or in quarantine, if its last
+  successful start took that name. A child whose id is that very tuple comes first.
 
   Unlike `Supervisor.terminate_child/2`, this also deletes the specification, so the id can be
   reused. The child gets the exit signal `:shutdown` and the shutdown time of its specification.
@@ -195,7 +198,7 @@ defmodule Holt.Supervisor do
   Removes a child that is not running, such as a quarantined one, so that it is never restarted.
 
   Returns `:ok`, `{:error, :running}` or `{:error, :not_found}`. A child that is moving is waited
-  for, and is removed only if it does not run afterwards.
+  for, and is removed only if it does not run afterwards. Pass the child's id or via tuple.
   """
   @spec delete_child(supervisor(), id :: term()) :: :ok | {:error, :running | :not_found}
   defdelegate delete_child(supervisor, id), to: :holt_supervisor
@@ -205,6 +208,7 @@ defmodule Holt.Supervisor do
 
   Returns the result of its start function, `{:error, :running}` or `{:error, :not_found}`. It waits
   for a child that is between two members, and returns `{:error, :restarting}` if none takes it.
+  Pass the child's id or via tuple.
   """
   @spec restart_child(supervisor(), id :: term()) ::
           {:ok, pid()} | {:ok, pid(), term()} | {:error, :running | :not_found | term()}

@@ -195,6 +195,14 @@ defmodule Holt.Test do
   defdelegate isolated(cluster, name_or_options), to: :holt_test
 
   @doc """
+  Stops and removes all children of a supervisor or names instance that runs on this node.
+
+  That includes the children on other nodes, and those that are restarting or in quarantine.
+  """
+  @spec terminate_children(supervisor :: atom()) :: :ok
+  defdelegate terminate_children(supervisor), to: :holt_test
+
+  @doc """
   Runs `fun` on `node` and returns its result, even during a netsplit.
 
   The function's module must be on the code path. Modules in `.exs` files are not; use `call/4` in

@@ -32,7 +32,7 @@
 -export([partition/2, cut/2, cut_one_way/2, drop/3, heal/0, heal/1, heal/2]).
 -export([kill/1, restart/1, freeze/1, thaw/1, os_pid/1]).
 -export([await_in_sync/2, await_in_sync/3, isolated/1, isolated/2]).
--export([call/2, call/4]).
+-export([call/2, call/4, terminate_children/1]).
 %% For what belongs to this module
 -export([wait_until/2]).
 %% Words for errors: EEP 54
@@ -303,6 +303,35 @@ isolated(#{cluster := Pid} = Cluster, NameOrOptions) when is_pid(Pid) ->
     ?RESULT(isolate(NameOrOptions, 2, fun() -> {ok, [Pid]} end), [Cluster, NameOrOptions]);
 isolated(Cluster, NameOrOptions) ->
     ?WRONG(#{1 => "not a cluster from start_cluster"}, [Cluster, NameOrOptions]).
+
+%% @doc Stops and removes all children of a supervisor or names instance that runs on this node.
+%%
+%% That includes the children on other nodes, and those that are restarting or in quarantine.
+%%
+%% ```
+%%   1> {ok, _} = holt_supervisor:start_link(#{name => doc_clear, settle_ms => 1}).
+%%   2> {ok, _} = holt_supervisor:start_child(doc_clear,
+%%          #{id => a, start => {gen_event, start_link, []}}).
+%%   3> ok = holt_test:terminate_children(doc_clear).
+%%   4> holt_supervisor:which_children(doc_clear).
+%%   []
+%% '''
+-spec terminate_children(Supervisor :: atom()) -> ok.
+terminate_children(Sup) ->
+    Name = holt_parts:supervisor(Sup),
+    Entities = [Id || {Id, _, _, _} <- holt_entity_children:list(Name)],
+    case holt_child:fold(Name, fun(Id, _Owner, _Value, Ids) -> [Id | Ids] end, Entities) of
+        {invalid, Cause} -> erlang:error(badarg, [Sup], holt_error:info(Cause));
+        Ids -> lists:foreach(fun(Id) -> terminate_child(Name, Id) end, Ids)
+    end.
+
+-spec terminate_child(Supervisor :: atom(), Id :: term()) -> ok.
+terminate_child(Name, Id) ->
+    case holt_supervisor:terminate_child(Name, Id) of
+        ok -> ok;
+        {error, not_found} -> ok;
+        {error, Reason} -> erlang:error({not_terminated, Id, Reason})
+    end.
 
 %%--------------------------------------------------------------------
 %% Errors

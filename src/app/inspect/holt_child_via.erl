@@ -3,12 +3,13 @@
 %% @doc Finds the child of a supervisor that a via name belongs to, whether it runs or not.
 -module(holt_child_via).
 
--export([whereis/2, id/4, claimant/3]).
+-export([whereis/2, id/4, claimant/3, give/4]).
 
 %% How long the node of a name's holder has to answer.
 -define(ASK_MS, 1000).
 
 -type found() :: {ok, Id :: term()} | {error, not_found}.
+-type give() :: fun((PidOrId :: term()) -> Answer :: term()).
 
 %% @doc Returns the holder of a via name.
 -spec whereis(module() | term(), Via :: term()) ->
@@ -63,6 +64,52 @@ claimant(Name, Module, Via) ->
         [Id | _] -> {ok, Id};
         [] -> {error, not_found}
     end.
+
+%% @doc Gives an order to the child that has a name, or that will take it when it starts again.
+-spec give(Name :: atom(), module(), Via :: term(), give()) -> Answer :: term().
+give(Name, Module, Via, Give) ->
+    case {whereis(Module, Via), holt_children:config(Name)} of
+        {{invalid, Cause}, #{ids := generated}} ->
+            {invalid, Cause};
+        {{invalid, _}, #{ids := unique}} ->
+            %% The tuple may be the id of a child that has ended.
+            {error, not_found};
+        {undefined, _} ->
+            give_claimant(Name, undefined, holt_lookup:registry_key(Module, Via), Give);
+        {Holder, _} ->
+            case Give(Holder) of
+                {error, not_found} ->
+                    give_claimant(Name, Holder, holt_lookup:registry_key(Module, Via), Give);
+                Answer ->
+                    Answer
+            end
+    end.
+
+%% A record still lists a name that its child has given up.  That child must not get the order.
+-spec give_claimant(atom(), pid() | undefined, {atom(), term()} | none, give()) -> term().
+give_claimant(Name, Holder, Key, Give) ->
+    IsOwner = fun(Id) ->
+        holt_succession:is_expected(Name, Id, Key) andalso not runs_beside(Holder, Name, Id)
+    end,
+    case lists:search(IsOwner, claimants(Name, Key)) of
+        {value, Id} -> Give(Id);
+        false -> {error, not_found}
+    end.
+
+%% Returns whether a child runs while a process outside it has the name.  A holder that has exited
+%% since the lookup may have been the child's own, before a restart.
+-spec runs_beside(Holder :: pid() | undefined, atom(), Id :: term()) -> boolean().
+runs_beside(undefined, _Name, _Id) ->
+    false;
+runs_beside(Holder, Name, Id) ->
+    is_pid(holt_arrival:process(Name, Id)) andalso above(Name, Holder) =/= {ok, Id} andalso
+        not has_exited(Holder).
+
+-spec has_exited(pid()) -> boolean().
+has_exited(Pid) ->
+    Node = node(Pid),
+    Answers = holt_remote:multicall([Node], erlang, is_process_alive, [Pid], ?ASK_MS),
+    Answers =:= [{Node, {ok, false}}].
 
 %% In a names instance, the id of a child is its name.
 -spec claimants(atom(), {Registry :: atom(), Key :: term()} | none) -> [Id :: term()].

@@ -1,7 +1,6 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Describes a wrong argument of `explain' for a child or a singleton, or of a singleton's
-%% `restart', as EEP 54 specifies.
+%% @doc Describes a wrong via name of a child, or a wrong id of a singleton, as EEP 54 specifies.
 -module(holt_explain_error).
 
 -export([info/1, format_error/2]).
