@@ -409,6 +409,8 @@ restart_child(Sup, Id) ->
 %%
 %% The pid is `restarting' while the child awaits a restart or failover, and `undefined' while it is
 %% quarantined. A generated id is shown as `undefined', unless the child is quarantined.
+%%
+%% OTP's `supervisor:which_children/1' lists only the children on the supervisor's own node.
 -spec which_children(supervisor()) -> [child()].
 which_children(Sup) ->
     ?ANSWER(on(Sup, which_children, [], fun children/1), [Sup]).

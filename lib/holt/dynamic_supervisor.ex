@@ -339,6 +339,7 @@ defmodule Holt.DynamicSupervisor do
 
   The pid is `:restarting` while the child awaits a restart or failover. A quarantined child is
   `{id, :undefined, type, modules}`, with an id for `restart_child/2` and `delete_child/2`.
+  Elixir's `Supervisor.which_children/1` lists only the children on the supervisor's own node.
 
   ## Examples
 

@@ -239,7 +239,8 @@ defmodule Holt.Supervisor do
   Returns `{id, pid, type, modules}` for every child in the cluster, from the local replica.
 
   The pid is `:restarting` while the child awaits a restart or failover, and `:undefined` while it
-  is quarantined.
+  is quarantined. Elixir's `Supervisor.which_children/1` lists only the children on the supervisor's
+  own node.
   """
   @spec which_children(supervisor()) :: [:holt_supervisor.child()]
   defdelegate which_children(supervisor), to: :holt_supervisor

@@ -7,7 +7,7 @@
 %% Each function takes any supervisor, and finds no entities in one that is not a type's.
 -module(holt_entity_children).
 
--export([find/2, id_of/2, list/1, count/1, is_confirmed/4, call/4]).
+-export([find/2, id_of/2, list/1, list_local/1, count/1, is_confirmed/4, call/4]).
 -export([passivate/3, release/3, move/3, rebalance/3]).
 -export([drain/2, count_local/1, hand_over/2, set_attributes/2]).
 
@@ -59,6 +59,16 @@ list(Sup) ->
     case config(Sup) of
         none -> [];
         Config -> holt_entity_names:fold(Config, Add, [])
+    end.
+
+%% @doc Lists this node's entities under their own module, for the release handler.
+-spec list_local(Supervisor :: atom()) -> [holt_supervisor:child()].
+list_local(Sup) ->
+    case config(Sup) of
+        none ->
+            [];
+        #{name := Module} ->
+            [{Id, Pid, worker, [Module]} || {Id, Pid, _, _} <- list(Sup), node(Pid) =:= node()]
     end.
 
 %% @doc Returns whether a majority has the name of an entity.  Only its node knows that.

@@ -334,7 +334,7 @@ format_status(_When, [_Dictionary, Data]) ->
 
 -spec describe(which_children | count_children, Supervisor :: atom()) -> [tuple()].
 describe(which_children, Name) ->
-    holt_supervisor:which_children(Name);
+    holt_local_children:list(Name);
 describe(count_children, Name) ->
     Counts = holt_supervisor:count_children(Name),
     [{Key, maps:get(Key, Counts)} || Key <- [specs, active, supervisors, workers]].
