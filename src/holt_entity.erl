@@ -50,8 +50,9 @@
 %%     them for a state that holds pids or caches.</li>
 %% <li>`format_status(Status)' chooses what `sys:get_status/1' shows, as in `gen_server'. What it
 %%     hides of the state or the message is also left out of the reason and stack of a crash.</li>
-%% <li>`code_change(OldVsn, State, Extra)' runs in `sys:change_code/4'. Passive entities miss it, so
-%%     use `migrate/2' to change the state's shape.</li>
+%% <li>`code_change(OldVsn, State, Extra)' converts an active entity's state in a hot upgrade or
+%%     downgrade, unless `version' changes. A result that alters what is stored logs a warning: a
+%%     new stored shape needs `version' and `migrate/2'.</li>
 %% </ul>
 -module(holt_entity).
 

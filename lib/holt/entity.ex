@@ -122,7 +122,12 @@ defmodule Holt.Entity do
   """
   @callback format_status(status :: map()) :: map()
 
-  @doc "Runs in `:sys.change_code/4`. Passive entities miss it, so prefer `c:migrate/2`."
+  @doc """
+  Converts an active entity's state in a hot upgrade or downgrade, unless `:version` changes.
+
+  A result that alters what is stored logs a warning: a new stored shape needs `:version` and
+  `c:migrate/2`.
+  """
   @callback code_change(old_vsn :: term(), state :: term(), extra :: term()) ::
               {:ok, term()} | {:error, term()}
 

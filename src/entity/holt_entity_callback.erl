@@ -3,7 +3,8 @@
 %% @doc Calls the functions of an entity's module, among them those that turn a row into a value.
 %%
 %% The module may be reloaded at any moment.  A value belongs to the version under which its entity
-%% has started, so no function of another version gets it, and no result of one is stored.
+%% has started, so no function of another version gets it, and no result of one is stored.  The
+%% same holds for the generations of {@link holt_entity_relup}.
 -module(holt_entity_callback).
 
 -compile([inline, {inline_size, 40}]).
@@ -78,15 +79,16 @@ leave(Module, Id) ->
     holt_entity_context:leave({Module, Id}).
 
 -spec is_current(config()) -> boolean().
-is_current(#{version_fun := none}) -> true;
-is_current(#{version := Version} = Config) -> holt_entity_config:version(Config) =:= Version.
+is_current(#{version := Version} = Config) ->
+    holt_entity_config:version(Config) =:= Version andalso not holt_entity_relup:is_behind(Config).
 
--spec checked(Success | failure(), #run{}, config()) -> Success | failure() when
+-spec checked(Success | failure(), #run{}, config()) -> Success | failure() | outdated when
     Success :: {ok, #outcome{}} | {read, Reply :: term()}.
 checked(Result, Run, #{name := Module} = Config) ->
     case {is_current(Config), Result} of
         {true, {error, Why}} -> {error, holt_entity_redaction:failure(Why, Module, subjects(Run))};
         {true, _Success} -> Result;
+        {false, _} when Run#run.callback =:= restore -> outdated;
         {false, _} -> {error, {crashed, version_changed}}
     end.
 

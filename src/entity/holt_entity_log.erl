@@ -8,7 +8,7 @@
 -export([event/5, notice/3, failed/3, dropped/4, dropped_in_stop/3, cast_failed/4]).
 -export([alarm_failed/5, context_failed/4]).
 -export([not_synchronized/2, killed/3, shared_table/1]).
--export([store_forgotten/2]).
+-export([store_forgotten/2, stored_state_altered/2, version_kept/2]).
 
 %% An overload ends when no request has been refused for so long.
 -define(OVERLOAD_MS, 5000).
@@ -65,6 +65,32 @@ failed_alone(Name, Id, Why) ->
                 meta(Name, Id, with_crash_reason(Why))
             ),
     ok.
+
+-spec stored_state_altered(module(), Id :: term()) -> ok.
+stored_state_altered(Name, Id) ->
+    case may_say(Name, Id, callbacks) of
+        true ->
+            ?LOG_WARNING(
+                "holt: entity ~ts: code_change/3 has altered the stored state without a new "
+                "version, so passive entities and other nodes still have the old shape; raise "
+                "the option version, and convert in migrate/2 instead",
+                [subject(Name, Id)],
+                meta(Name, Id, #{})
+            );
+        false ->
+            ok
+    end.
+
+-spec version_kept(module(), Version :: non_neg_integer()) -> ok.
+version_kept(Name, Version) ->
+    Fix = holt_syntax:hint("give it as fun Module:Name/0", "give it to use Holt.Entity"),
+    ?LOG_WARNING(
+        "holt: entity type ~ts keeps version ~b after a hot upgrade, because it was started with "
+        "that number; if the new code has another version, restart the type now; to let the "
+        "option version follow the code, ~s",
+        [holt_error:name(Name), Version, Fix],
+        holt_log:meta(Name, #{})
+    ).
 
 -spec after_save_failed(module(), Id :: term(), holt_entity:failure()) -> ok.
 after_save_failed(Name, Id, Why) ->

@@ -3,6 +3,10 @@
 %% @doc The receive loop of an entity, and its system messages.  It behaves as a `gen_server' of the
 %% entity's module would: `sys' sees the entity's own state, and not that of
 %% {@link holt_entity_server}.
+%%
+%% The result of `code_change/3' takes effect when the entity resumes.  A downgrade loads its code
+%% only after that callback, so until then `dump/1' and `index/1' expect the other shape.  And a
+%% save that is slow or fails must not abort the upgrade.
 -module(holt_entity_loop).
 
 -compile({inline, [continue/2]}).
@@ -18,6 +22,15 @@
 -type server() :: holt_entity_server:server().
 -type debug() :: [sys:dbg_opt()].
 
+%% The state that `sys' holds.
+-record(paused, {
+    server :: server(),
+    parent :: pid(),
+    %% The entity was suspended before any change of its code, so it misses no conversion.
+    is_in_time = false :: boolean(),
+    converted = none :: {ok, Value :: term()} | none
+}).
+
 -spec enter(Parent :: pid(), server()) -> no_return().
 enter(Parent, Server) ->
     loop(Parent, Server).
@@ -28,7 +41,8 @@ loop(Parent, Server) ->
     receive
         {system, From, Request} ->
             Debug = holt_entity_server:debug(Server),
-            sys:handle_system_msg(Request, From, Parent, ?MODULE, Debug, prepare(Request, Server));
+            {Stopper, Paused} = prepare(Request, #paused{server = Server, parent = Parent}),
+            sys:handle_system_msg(Request, From, Stopper, ?MODULE, Debug, Paused);
         {'EXIT', Parent, Reason} ->
             holt_entity_server:terminate(Reason, Server);
         Message ->
@@ -37,12 +51,35 @@ loop(Parent, Server) ->
         erlang:hibernate(?MODULE, loop, [Parent, Server])
     end.
 
-%% An entity that is active only to deliver its casts has no value yet.
--spec prepare(Request :: term(), server()) -> server().
-prepare(Request, Server) when Request =:= get_state; element(1, Request) =:= replace_state ->
-    holt_entity_server:restore(Server);
-prepare(_Request, Server) ->
-    Server.
+%% `sys' ends a suspended process on an exit signal from the stopper.  That would abort an upgrade,
+%% so the host's signal then waits in the mailbox.
+-spec prepare(Request :: term(), #paused{}) -> {Stopper :: pid(), #paused{}}.
+prepare(suspend, #paused{server = Server, parent = Parent} = Before) ->
+    Config = holt_entity_server:config(Server),
+    case holt_entity_relup:is_under_way(Config) of
+        true -> {self(), suspended(run_after_save(Config, Server), Before)};
+        false -> {Parent, suspended(Server, Before)}
+    end;
+prepare(Request, #paused{server = Server, parent = Parent} = Paused) when
+    Request =:= get_state; element(1, Request) =:= replace_state
+->
+    %% An entity that is active only to deliver its casts has no value yet.
+    {Parent, Paused#paused{server = holt_entity_server:restore(Server)}};
+prepare(_Request, #paused{parent = Parent} = Paused) ->
+    {Parent, Paused}.
+
+-spec suspended(server(), #paused{}) -> #paused{}.
+suspended(Server, Paused) ->
+    IsBehind = holt_entity_relup:is_behind(holt_entity_server:config(Server)),
+    Paused#paused{server = Server, is_in_time = not IsBehind}.
+
+%% The values that are being saved are not converted, so the old code has to get them.
+-spec run_after_save(holt_entity_config:config(), server()) -> server().
+run_after_save(#{name := Module}, Server) ->
+    case holt_entity_code:is_defined(Module, after_save, 1) of
+        true -> holt_entity_server:await_saves(Server);
+        false -> Server
+    end.
 
 -spec continue(Parent :: pid(), server()) -> no_return().
 continue(Parent, Server) ->
@@ -53,51 +90,69 @@ continue(Parent, Server) ->
     end.
 
 %% @private
--spec system_continue(Parent :: pid(), debug(), server()) -> no_return().
-system_continue(Parent, Debug, Server) ->
-    continue(Parent, holt_entity_server:set_debug(Debug, Server)).
+-spec system_continue(Stopper :: pid(), debug(), #paused{}) -> no_return().
+system_continue(_Stopper, Debug, #paused{server = Before, parent = Parent} = Paused) ->
+    ok = follow_code(Paused),
+    Server = holt_entity_server:set_debug(Debug, Before),
+    case Paused#paused.converted of
+        {ok, Value} -> continue(Parent, holt_entity_server:convert(Value, Server));
+        none -> continue(Parent, Server)
+    end.
 
 %% @private
--spec system_terminate(Reason :: term(), Parent :: pid(), debug(), server()) -> no_return().
-system_terminate(Reason, _Parent, _Debug, Server) ->
+-spec system_terminate(Reason :: term(), Stopper :: pid(), debug(), #paused{}) -> no_return().
+system_terminate(Reason, _Stopper, _Debug, #paused{server = Server}) ->
     holt_entity_server:terminate(Reason, Server).
 
 %% @private
--spec system_get_state(server()) -> {ok, term()}.
-system_get_state(Server) ->
-    case holt_entity_server:value(Server) of
+-spec system_get_state(#paused{}) -> {ok, term()}.
+system_get_state(Paused) ->
+    case value(Paused) of
         {ok, Value} -> {ok, Value};
         error -> {ok, not_loaded}
     end.
 
 %% @private
 %% `sys' goes on with the earlier server if the function raises, so that runs before any step.
--spec system_replace_state(fun((term()) -> term()), server()) -> {ok, term(), server()}.
-system_replace_state(Fun, Server) ->
-    case holt_entity_server:value(Server) of
+-spec system_replace_state(fun((term()) -> term()), #paused{}) -> {ok, term(), #paused{}}.
+system_replace_state(Fun, #paused{server = Server} = Paused) ->
+    case value(Paused) of
         {ok, Value} ->
             New = Fun(Value),
-            {ok, New, replace(New, Server)};
+            ok = follow_code(Paused),
+            {ok, New, Paused#paused{server = replace(New, Server), converted = none}};
         error ->
             exit(not_loaded)
     end.
 
 %% @private
-%% An entity whose module has another `version' by now is passivated, and migrates when it loads.
--spec system_code_change(server(), module(), OldVsn :: term(), Extra :: term()) ->
-    {ok, server()} | (Refusal :: term()).
-system_code_change(Server, _Module, OldVsn, Extra) ->
+%% An entity whose module has another `version' when it resumes is passivated without a save, and
+%% migrates when it loads.
+-spec system_code_change(#paused{}, module(), OldVsn :: term(), Extra :: term()) ->
+    {ok, #paused{}} | (Refusal :: term()).
+system_code_change(#paused{server = Server} = Paused, _Module, OldVsn, Extra) ->
     Config = holt_entity_server:config(Server),
-    case holt_entity_server:value(Server) of
+    ok = follow_code(Paused),
+    case value(Paused) of
         {ok, Value} ->
             case holt_entity_callback:code_change(Config, OldVsn, Value, Extra) of
-                {ok, New} -> {ok, replace(New, Server)};
-                outdated -> {ok, holt_entity_server:replace(Value, Server)};
+                {ok, New} -> {ok, Paused#paused{converted = {ok, New}}};
+                outdated -> {ok, Paused#paused{converted = {ok, Value}}};
                 Refusal -> Refusal
             end;
         error ->
-            {ok, Server}
+            {ok, Paused}
     end.
+
+-spec value(#paused{}) -> {ok, term()} | error.
+value(#paused{converted = none, server = Server}) -> holt_entity_server:value(Server);
+value(#paused{converted = Converted}) -> Converted.
+
+-spec follow_code(#paused{}) -> ok.
+follow_code(#paused{is_in_time = true, server = Server}) ->
+    holt_entity_relup:note_generation(holt_entity_server:config(Server));
+follow_code(#paused{is_in_time = false}) ->
+    ok.
 
 %% If the save fails, the entity exits without an answer, and its caller gets the reason.
 -spec replace(Value :: term(), server()) -> server().
@@ -110,8 +165,9 @@ replace(Value, Server) ->
 
 %% @private
 -spec format_status(normal | terminate, [term()]) -> [tuple()].
-format_status(_When, [_Dictionary, SysState, Parent, Debug, Server]) ->
-    #{state := State, log := Log} = show(holt_entity_server:value(Server), Debug, Server),
+format_status(_When, [_Dictionary, SysState, _Stopper, Debug, Paused]) ->
+    #paused{server = Server, parent = Parent} = Paused,
+    #{state := State, log := Log} = show(value(Paused), Debug, Server),
     [
         {header, "Status for generic server " ++ pid_to_list(self())},
         {data, [{"Status", SysState}, {"Parent", Parent}, {"Logged events", Log}]},

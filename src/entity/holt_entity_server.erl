@@ -18,7 +18,7 @@
 -export([become/6]).
 %% For holt_entity_loop
 -export([serve/2, next/1, terminate/2, config/1, value/1, restore/1, replace/2]).
--export([debug/1, set_debug/2]).
+-export([convert/2, await_saves/1, debug/1, set_debug/2]).
 
 -export_type([server/0, call_ms/0]).
 
@@ -184,6 +184,7 @@ start_link(_Name, _Id) ->
 init(Name, Id, Standing, ChangedMs) ->
     ok = holt_entity_context:assume(Name, Id),
     #{store := Shared} = Config = holt_entity_config:current(Name),
+    ok = holt_entity_relup:note_generation(Config),
     Store = holt_entity_sandbox:store(Id, Shared),
     ok = holt_entity_sync:settle(Config),
     Writer = holt_writer_sup:find(Store),
@@ -272,6 +273,23 @@ restore(Data) ->
 -spec replace(Value :: term(), server()) -> server().
 replace(Value, Data) ->
     serve({?MODULE, {request, #request{operation = {replace, Value}, class = call}}}, Data).
+
+%% @doc Does the same for the result of `code_change/3', which should have the same stored form.
+-spec convert(Value :: term(), server()) -> server().
+convert(_Value, #data{then = {exit, _}} = Data) ->
+    Data;
+convert(Value, #data{config = #{name := Name}, id = Id, machine = Before} = Data) ->
+    #data{machine = After} = Next = replace(Value, Data),
+    case holt_entity_machine:dumped(After) =:= holt_entity_machine:dumped(Before) of
+        true -> ok;
+        false -> ok = holt_entity_log:stored_state_altered(Name, Id)
+    end,
+    Next.
+
+%% @doc Waits for the saves that are under way, and runs `after_save/1' for them.
+-spec await_saves(server()) -> server().
+await_saves(Data) ->
+    serve({?MODULE, finish_saves}, Data).
 
 %%--------------------------------------------------------------------
 %% Messages

@@ -15,9 +15,19 @@ start_link(#{name := Name} = Config) ->
     supervisor:start_link({local, holt_atom:derive("holt.", Name, ".entities")}, ?MODULE, Config).
 
 %% @private
+%% A hot upgrade of the entities' module calls this again if the type's child specification names
+%% that module, as it does by default.  `ignore' leaves the running tree as it is.
 -spec init(holt_entity_config:config()) ->
-    {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
+    {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}} | ignore.
 init(Config) ->
+    case put(?MODULE, started) of
+        undefined -> set_up(Config);
+        started -> ignore
+    end.
+
+-spec set_up(holt_entity_config:config()) ->
+    {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
+set_up(Config) ->
     ok = holt_entity_sandbox:prepare(Config),
     ok = holt_entity_config:publish(Config),
     ok = holt_fenced:add(map_get(name, Config)),
@@ -49,7 +59,8 @@ children(false, #{store := Store, names := Names} = Config) ->
 children(true, #{store := Store, names := Names} = Config) ->
     Host = #{id => host, start => {holt_entity_host, start_link, [Config]}, shutdown => infinity},
     Own = [names_spec(Names), Host, drain_spec(Config) | holt_entity_alarms:child_specs(Config)],
-    holt_entity_store:child_specs(Store) ++ holt_entity_places:child_specs(Config) ++ Own.
+    Shared = holt_entity_store:child_specs(Store) ++ holt_entity_places:child_specs(Config),
+    Shared ++ [holt_entity_relup:child_spec(Config) | Own].
 
 -spec drain_spec(holt_entity_config:config()) -> supervisor:child_spec().
 drain_spec(Config) ->

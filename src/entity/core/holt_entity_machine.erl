@@ -22,7 +22,7 @@
 
 -compile([inline, {inline_size, 40}]).
 
--export([new/2, step/3, awaits/1, knows_of_queue/1, value/1, first_time/1]).
+-export([new/2, step/3, awaits/1, knows_of_queue/1, value/1, dumped/1, first_time/1]).
 
 -export_type([machine/0, event/0, effect/0, operation/0, task/0, wait/0, notice/0, discarded/0]).
 
@@ -206,6 +206,11 @@ value(#machine{state = State}) ->
         true -> {ok, holt_entity_state:value(State)};
         false -> error
     end.
+
+%% @doc Returns the stored form of the value, which has to be restored.
+-spec dumped(machine()) -> term().
+dumped(#machine{state = State}) ->
+    map_get(state, holt_entity_state:row(State)).
 
 %% @doc Returns the time of the next alarm or of the expiry, and whether the store has the same.
 -spec first_time(machine()) -> {stored | unsure, holt_store:due()}.
