@@ -50,6 +50,35 @@ defmodule Holt.PhoenixTest do
     Code.require_file("phoenix_helper.exs", __DIR__)
 
     @tag timeout: 180_000, capture_log: true
+    test "LiveDashboard draws each node's tree with that node's processes" do
+      alias Holt.{Browser, Test}
+
+      spec = &%{id: &1, start: {Agent, :start_link, [Map, :new, [], [name: &1]]}}
+      supervisor = {Holt.Supervisor, name: Lab.Unique, distribution: :local}
+      children = [{Lab.Mailer, distribution: :local}, supervisor, {Holt.Singleton, spec.(:single)}]
+      nodes = Lab.ready(Lab.cluster(2, children: children).nodes, [Lab.Mailer, Lab.Unique])
+
+      for {node, n} <- Enum.with_index(nodes) do
+        {:ok, _} = Test.call(node, Holt.Supervisor, :start_child, [Lab.Unique, spec.(:"job_#{n}")])
+        {:ok, entity} = Test.call(node, :holt_entity_server, :start, [Lab.Mailer, n])
+        true = Test.call(node, Process, :register, [entity, :"mailer_#{n}"])
+      end
+
+      address = Holt.PhoenixTest.Endpoint.start()
+      browser = Browser.start()
+
+      for {node, n} <- Enum.with_index(nodes) do
+        Node.set_cookie(node, Test.call(node, Node, :get_cookie, []))
+        true = Node.connect(node)
+        query = URI.encode_query(info: "App<holt_test_app>")
+        Browser.visit(browser, "#{address}/dashboard/#{node}/applications?#{query}")
+        Lab.await(fn -> Browser.count(browser, ".app-info svg") == 1 end, 30_000)
+        labels = Regex.scan(~r/(?:job|mailer)_\d/, Browser.text(browser, ".app-info svg"))
+        assert Enum.sort(labels) == [["job_#{n}"], ["mailer_#{n}"]]
+      end
+    end
+
+    @tag timeout: 180_000, capture_log: true
     test "a browser shows a stuck cast as text, opens it, looks an entity up and discards it" do
       # Outside the test, Elixir 1.14 reports these as unused if the libraries are missing.
       import Holt.Eventually
