@@ -57,6 +57,24 @@ defmodule Holt.EntityRelupTest do
     assert cents(node, 1) == 700
   end
 
+  test "after_save gets no state of the other code", %{node: node, pid: pid, book: book} do
+    config = Test.call(node, :holt_entity_config, :find, [:purse])
+    writer = Test.call(node, :holt_writer_sup, :find, [config.store])
+    :ok = Test.call(node, :sys, :suspend, [writer])
+    Test.call(node, :gen_server, :send_request, [pid, {:add, 1}])
+    Lab.await(fn -> Test.call(node, :sys, :get_state, [pid]) == 8 end)
+
+    upgrade = Task.async(Relup, :install, [node, :up, purse(:cents_in_memory)])
+    under_way? = fn -> Test.call(node, :holt_entity_relup, :is_under_way, [config]) end
+    Lab.await(fn -> under_way?.() or not Process.alive?(upgrade.pid) end)
+    :ok = Test.call(node, :sys, :resume, [writer])
+    Task.await(upgrade, :infinity)
+
+    assert cents(node, 1) == 800
+    :ok = entity(node, :stop, [1])
+    assert Lab.notes(book) == []
+  end
+
   test "with a new version, only migrate converts", %{node: node, book: book} do
     Relup.install(node, :up, purse(:cents_migrated))
     assert entity(node, :call, [1, {:add, 1}]) == 800
@@ -89,11 +107,17 @@ defmodule Holt.EntityRelupTest do
     """)
   end
 
-  defp source(:euros), do: "handle_call({add, N}, _, Sum) -> {reply, 100 * (Sum + N), Sum + N}.\n"
+  defp source(:euros) do
+    """
+    handle_call({add, N}, _, Sum) -> {reply, 100 * (Sum + N), Sum + N}.
+    after_save(Euros) when Euros < 100 -> ok.
+    """
+  end
 
   defp source(:cents_stored) do
     """
     handle_call({add, N}, _, Sum) -> {reply, Sum + 100 * N, Sum + 100 * N}.
+    after_save(Cents) when Cents rem 100 =:= 0 -> ok.
     code_change({down, _}, Cents, _) -> {ok, Cents div 100};
     code_change(_, Euros, _) -> {ok, 100 * Euros}.
     """
