@@ -40,6 +40,35 @@ groups:
             {{ $labels.instance }} reaches too few members to run children
           runbook: docs/guides/troubleshooting.md#no-quorum
 
+      # Two nodes each report the loss of the other. A node that was stopped or killed reports none.
+      - alert: HoltNetsplit
+        expr: >-
+          count by (job, member_node) (
+            label_join(holt_node_lost, "pair", " ", "member_node", "lost_node")
+            and on (job, pair) label_join(holt_node_lost, "pair", " ", "lost_node", "member_node")
+          )
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ $labels.member_node }} cannot reach {{ $value }} of the running nodes
+          runbook: docs/guides/troubleshooting.md#netsplit
+
+      # An entity that crashes in the handle_continue of its init adds to both counters.
+      - alert: HoltActivationsCrash
+        expr: >-
+          increase(holt_entity_activation_crashes_total[5m]) >= 3
+          and rate(holt_entity_activation_crashes_total[2m])
+          > 0.5 * rate(holt_entity_activations_total[2m])
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            Entities of {{ $labels.name }} crash when they start on {{ $labels.instance }}
+          runbook: docs/guides/troubleshooting.md#activations-crash
+
       - alert: HoltHandlerHung
         expr: >-
           holt_entity_handler_age_ms / 1000

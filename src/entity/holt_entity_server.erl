@@ -676,13 +676,15 @@ perform({cast, Casts}, _Data) ->
     holt_entity_context:send_unsaved(Casts);
 perform({audit, Streams}, _Data) ->
     holt_entity_delivery:audit(Streams);
-perform({refuse_waiting, Why, OfCasts}, _Data) ->
+perform({refuse_waiting, Why, OfCasts}, #data{config = Config}) ->
+    ok = holt_entity_metrics:not_activated(Config, Why),
     holt_entity_mailbox:refuse_all(Why, OfCasts);
 perform({check_callers, Callers}, _Data) ->
     Gone = [Tag || {Tag, Pid} <- Callers, node(Pid) =:= node(), not is_process_alive(Pid)],
     _ = Gone =:= [] orelse (self() ! {?MODULE, {abandoned, Gone}}),
     ok;
 perform({emit, {activated, IsStored}}, #data{config = #{name := Name}, id = Id, began = Began}) ->
+    ok = holt_entity_metrics:add(Name, entity_activations, 1),
     Measurements = #{duration => erlang:monotonic_time() - Began},
     holt_entity_log:event(Name, Id, activate, Measurements, #{stored => IsStored});
 perform({emit, {alarm_paused, Key, Due, Why, Figures}}, #data{config = #{name := Name}, id = Id}) ->

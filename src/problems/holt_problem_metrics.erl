@@ -20,6 +20,7 @@ metrics() ->
         {entity_cast_age_ms, gauge, ms, <<"Age of the oldest cast that has not been applied">>},
         {entity_handler_age_ms, gauge, ms, <<"How long the longest running handler has run">>},
         {children_down, gauge, children, <<"Children and singletons in backoff or quarantine">>},
+        {node_lost, gauge, boolean, <<"1 for each member's node that this one cannot reach">>},
         {clock_offset_ms, gauge, ms, <<"A connected node's clock minus the local clock">>}
     ].
 
@@ -35,7 +36,7 @@ samples(Names) ->
         Store =/= none andalso lists:member(Name, Names)
     ],
     Supervisors = [Name || Name <- Names, is_boolean(holt_nif:children_quorate(Name))],
-    problems() ++ stores(Types ++ Leased, Conditions) ++ ages(Types) ++
+    problems() ++ stores(Types ++ Leased, Conditions) ++ ages(Types) ++ lost_nodes(Names) ++
         children(Supervisors ++ [Name || #{name := Name} <- Leased], Conditions) ++ clocks().
 
 -spec problems() -> [sample()].
@@ -72,6 +73,20 @@ ages(Types) ->
 children(Names, Conditions) ->
     Counts = count([Name || {{Name, _Id}, {down, _, _}} <- holt_crashes:list(Conditions)]),
     [{children_down, #{name => Name}, maps:get(Name, Counts, 0)} || Name <- Names].
+
+%% A node cannot tell a netsplit from a crash.  The alert does, since both sides report a netsplit.
+-spec lost_nodes(Instances :: [atom()]) -> [sample()].
+lost_nodes(Names) ->
+    Lost = [Actor || Name <- Names, Actor <- holt_view:others(Name), is_lost(Actor)],
+    [
+        {node_lost, #{name => holt, member_node => node(), lost_node => Node}, 1}
+     || Node <- lists:usort(holt_view:nodes(Lost)), not holt_remote:is_linked(Node)
+    ].
+
+%% Daemons and call-only nodes need no connection to each other.
+-spec is_lost(holt_view:actor()) -> boolean().
+is_lost(#{sight := vouched, actor := Actor}) -> holt_actor:can_host(Actor);
+is_lost(#{sight := Sight}) -> Sight =:= absent.
 
 -spec clocks() -> [sample()].
 clocks() ->

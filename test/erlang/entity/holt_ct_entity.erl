@@ -8,6 +8,8 @@
 -export([handle_alarm/2, migrate/2, dump/1, load/1, terminate/2, after_save/1]).
 
 init(refused) -> {stop, no_such_account};
+init({crashes, in_init}) -> error(broken);
+init({crashes, in_continue}) -> {ok, #{}, {continue, fun(_State) -> error(broken) end}};
 init(alarmed) -> {ok, #{}, {alarm, 0}};
 init(_Id) -> {ok, #{}}.
 

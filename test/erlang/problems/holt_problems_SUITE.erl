@@ -34,7 +34,10 @@ all() ->
             restart_that_hangs,
             leased_start_fails_hangs_and_is_ignored,
             clock_is_set_while_idle,
-            no_quorum
+            no_quorum,
+            netsplit,
+            activations_crash,
+            deploy_raises_no_alert
         ]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
@@ -351,6 +354,55 @@ no_quorum(Config) ->
     await_problems([], A).
 
 %%--------------------------------------------------------------------
+%% Alerts without a problem
+
+netsplit(Config) ->
+    [A, B, C] = Nodes = start(3, [type(#{})]),
+    Await = fun(Lost) -> await(fun() -> [gauges(node_lost, N) || N <- Nodes] =:= Lost end) end,
+    ok = holt_test:partition([A], [B, C]),
+    Await([[1, 1], [1], [1]]),
+    alerts_since(['HoltNetsplit'], #{}, Nodes, Config),
+    ok = holt_test:heal(),
+    Await([[], [], []]),
+    alerts([], Nodes, Config),
+    ok = holt_test:partition([A], [B]),
+    Await([[1], [1], []]),
+    alerts_since(['HoltNetsplit'], #{}, Nodes, Config).
+
+activations_crash(Config) ->
+    [A] = start(1, [type(#{})]),
+    Check = fun(Expected, Failing, Healthy) ->
+        Earlier = holt_ct_alerts:scrape([A]),
+        ?assertExit(_, call(A, holt_entity, call, [?E, Failing, get, ?WAIT_MS])),
+        await(fun() -> call(A, holt_entity, whereis, [?E, Failing]) =:= undefined end),
+        _ = add(A, Healthy),
+        alerts_since(Expected, Earlier, [A], Config)
+    end,
+    Check(['HoltActivationsCrash'], {crashes, in_init}, []),
+    Check(['HoltActivationsCrash'], {crashes, in_continue}, []),
+    Check([], {crashes, in_init}, lists:seq(1, 10)),
+    Check([], refused, []).
+
+%% The deploy migrates the states, and its second stop ends in a kill.
+deploy_raises_no_alert(Config) ->
+    #{nodes := [A, B], cluster := Cluster} = holt_entity_hosts_SUITE:cluster(2, [type(#{})]),
+    Ids = lists:seq(1, 30),
+    Replace = fun(Old, Staying, Stop) ->
+        New = holt_test:add_node(Cluster, #{children => [type(#{version => 2})]}),
+        Nodes = [Old, Staying, New],
+        [await(fun() -> call(N, holt_ct_types, are_able, [?E, Nodes]) end) || N <- Nodes],
+        [_] = add(Staying, Ids),
+        Earlier = holt_ct_alerts:scrape(Nodes),
+        ok = holt_test:Stop(Old),
+        await(fun() -> call(New, holt_ct_types, are_able, [?E, [Staying, New]]) end),
+        [_] = add(New, Ids),
+        alerts_since([], Earlier, [Staying, New], Config),
+        New
+    end,
+    Last = Replace(B, Replace(A, B, shutdown), kill),
+    ?assertMatch([1 | _], gauges(node_lost, Last)).
+
+%%--------------------------------------------------------------------
 
 start(Size, Children) ->
     #{nodes := Nodes} = holt_entity_hosts_SUITE:cluster(Size, Children),
@@ -374,6 +426,9 @@ gauges(Metric, Node) ->
 
 alerts(Expected, Nodes, Config) ->
     ?assertEqual(ok, holt_ct_alerts:check(Expected, Nodes, Config)).
+
+alerts_since(Expected, Earlier, Nodes, Config) ->
+    ?assertEqual(ok, holt_ct_alerts:check_since(Expected, Earlier, Nodes, Config)).
 
 assert_text(Pattern, Text) ->
     ?assertMatch({{match, _}, _}, {re:run(Text, Pattern), Text}).
