@@ -469,7 +469,7 @@ release(Announcements, #data{config = #{store := Store, key := Key, lease := Nam
 -spec announce([term()], #data{}) -> ok.
 announce(Announcements, #data{config = #{lease := Name}}) ->
     _ = [
-        erlang:send({Name, Node}, {'$gen_cast', Message}, [noconnect, nosuspend])
+        holt_send:offer({Name, Node}, {'$gen_cast', Message})
      || Node <- nodes(), Message <- Announcements
     ],
     ok.

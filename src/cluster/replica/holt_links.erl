@@ -202,7 +202,7 @@ introduce(Node, Links) ->
         fun({_Member, Pid}) ->
             _ =
                 lists:member(node(Pid), Hidden) andalso
-                    erlang:send(Pid, {holt_nodes, [Node]}, [noconnect, nosuspend])
+                    holt_send:offer(Pid, {holt_nodes, [Node]})
         end,
         processes(Links)
     ).
@@ -295,7 +295,7 @@ alone(#links{peers = Peers} = Links) ->
 %% @doc Send, if that is possible at once: never wait for a link, never make one.
 -spec send(pid() | {atom(), node()}, term(), links()) -> boolean().
 send(To, Message, Links) ->
-    is_lost(To, Links) orelse erlang:send(To, Message, [noconnect, nosuspend]) =:= ok.
+    is_lost(To, Links) orelse holt_send:offer(To, Message) =:= ok.
 
 %% @doc Offers a routine message to {@link holt_packer}.  One that a test may drop is not packed.
 -spec pack(pid(), {holt_data, binary(), binary()}, links()) -> boolean().

@@ -7,7 +7,7 @@
 %% instance never waits.  The others leave together at the end of each window, until one is empty.
 %% The other node's packer hands them to their replica processes.
 %%
-%% So a routine message can be overtaken, and is dropped if the connection is busy.  The protocol
+%% So a routine message can be overtaken, and is dropped if the connection is stuck.  The protocol
 %% tolerates both, and repeats it.
 -module(holt_packer).
 
@@ -102,7 +102,7 @@ handle_info({close, Node}, Windows) when is_map_key(Node, Windows) ->
         {Frames, Others} ->
             true = ets:insert(?MODULE, {Node, ?DIRECT_MAX}),
             Packet = {holt_packed, lists:reverse(Frames)},
-            _ = erlang:send({?MODULE, Node}, Packet, [noconnect, nosuspend]),
+            _ = holt_send:offer({?MODULE, Node}, Packet),
             {noreply, open(Node, ?LATER_MS, Others)}
     end;
 handle_info({holt_packed, Frames}, Windows) when length(Frames) >= 0 ->

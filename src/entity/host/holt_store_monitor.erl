@@ -177,5 +177,5 @@ able_takers(Sup) ->
 %% A busy link must not block the monitor.  The asker asks again after its next check.
 -spec send(pid() | {atom(), node()}, Cast :: term()) -> ok.
 send(To, Cast) ->
-    _ = erlang:send(To, {'$gen_cast', Cast}, [noconnect, nosuspend]),
+    _ = holt_send:offer(To, {'$gen_cast', Cast}),
     ok.

@@ -131,7 +131,7 @@ handle_info({holt_publish, Scope, Group, Message}, Name) when is_atom(Scope) ->
 handle_info({holt_publish, Scope, Group, Message, Node}, Name) when is_atom(Node) ->
     %% Others are not to wait for that link.
     To = {Name, Node},
-    _ = erlang:send(To, {holt_publish, Scope, Group, Message}, [noconnect, nosuspend]),
+    _ = holt_send:offer(To, {holt_publish, Scope, Group, Message}),
     {noreply, Name};
 handle_info({holt_multi_call, Scope, Group, Request, Asker}, Name) when is_atom(Scope) ->
     ok = holt_multi_call:ask_own(Scope, Group, Request, Asker),

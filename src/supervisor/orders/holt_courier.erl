@@ -201,7 +201,7 @@ send({Peer, Node} = Member, Items, #data{name = Name} = Data) ->
     Sent = [{sent, os:system_time(millisecond)} || lists:keymember(order, 1, Items)],
     History = [{history, holt_causal:history(Name)} || lists:any(fun is_start/1, Items)],
     Message = {holt_orders, {Name, node()}, Sent ++ History ++ with_versions(Name, Items)},
-    case erlang:send({Courier, Node}, Message, [noconnect, nosuspend]) of
+    case holt_send:offer({Courier, Node}, Message) of
         nosuspend ->
             _ = erlang:send_after(?BUSY_MS, self(), {again, Member, Items}),
             Data;

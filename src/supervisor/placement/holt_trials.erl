@@ -126,8 +126,8 @@ others(Name) ->
         Members -> [Member || {Member, _, _, _} <- Members, Member =/= {Name, node()}]
     end.
 
-%% The news is only a hint, so it is dropped if a connection is busy.
+%% The news is only a hint, so it is dropped if a connection is stuck.
 -spec tell([holt_nif:member()], Message :: term()) -> ok.
 tell(Members, Message) ->
-    Send = fun(To) -> erlang:send(holt_children:at(To), Message, [noconnect, nosuspend]) end,
+    Send = fun(To) -> holt_send:offer(holt_children:at(To), Message) end,
     lists:foreach(Send, Members).

@@ -13,7 +13,11 @@
 -define(CHILDREN, 30).
 
 all() ->
-    [children_leave_a_frozen_node, abandoned_start_is_not_carried_out_later] ++
+    [
+        children_leave_a_frozen_node,
+        abandoned_start_is_not_carried_out_later,
+        full_connection_queues_within_a_bound
+    ] ++
         holt_ct:extended([
             new_work_avoids_a_suspect,
             no_call_waits_for_the_only_peer,
@@ -137,6 +141,50 @@ idle_instances_send_nothing(_Config) ->
     ?assertMatch(Heartbeats when Heartbeats =< Us div 1600000 + 2, Sent),
     _ = holt_ct_cluster:register_many(B, names_2, 10),
     holt_ct_cluster:await_count(Nodes, names_2, 10).
+
+full_connection_queues_within_a_bound(_Config) ->
+    try erlang:system_info(async_dist) of
+        _ -> queue_in_full_connection()
+    catch
+        error:badarg -> {skip, "it needs OTP 25.3"}
+    end.
+
+%% The senders are suspended before the connection has room, so only what they have queued arrives.
+queue_in_full_connection() ->
+    Env = [{holt, [{silence_ms, 600000}]}],
+    [A, B] = start(2, #{}, #{env => Env, children => [child(holt_crdt, #{name => map})]}),
+    _ = fill(A),
+    ok = call(A, holt_cluster, await_ready, [map, #{members => 2}]),
+    [{Id, Pid} | _] = [
+        {Its, Child}
+     || {Its, Child, _, _} <- call(A, holt_supervisor, which_children, [sup]), node(Child) =:= B
+    ],
+    ok = holt_test:freeze(B),
+    ok = congest(A, B),
+    ok = call(A, fun() ->
+        Courier = whereis(holt_courier:process_name(sup)),
+        1 = erlang:trace(Courier, true, [send]),
+        _ = spawn(holt_supervisor, terminate_child, [sup, Id]),
+        receive
+            {trace, Courier, send, {holt_orders, _, _}, _} -> sys:suspend(Courier)
+        after 20000 -> order_is_not_queued
+        end
+    end),
+    ok = call(A, fun() ->
+        Sent = fun() -> map_get(batches_sent, holt_cluster:info(map)) end,
+        Before = Sent(),
+        ok = holt_crdt:put(map, key, value),
+        wait_until(fun() -> Sent() > Before end),
+        sys:suspend(holt_replica:process_name(map))
+    end),
+    Offer = fun() -> [holt_send:offer({nobody, B}, <<0:800000>>) || _ <- lists:seq(1, 100)] end,
+    ?assertEqual(lists:duplicate(11, ok) ++ lists:duplicate(89, nosuspend), call(A, Offer)),
+    ok = holt_test:thaw(B),
+    wait_until(fun() -> call(B, holt_crdt, get, [map, key]) =:= {ok, value} end, 30000),
+    wait_until(fun() -> not call(B, erlang, is_process_alive, [Pid]) end, 30000),
+    ok = call(A, sys, resume, [holt_replica:process_name(map)]),
+    ok = call(A, sys, resume, [holt_courier:process_name(sup)]),
+    wait_until(fun() -> length(call(A, holt_supervisor, which_children, [sup])) < ?CHILDREN end).
 
 goodbye_passes_a_busy_connection(_Config) ->
     [A, Leaver] = start(2, #{distribution => uniform_quorum}, #{}),
