@@ -120,7 +120,7 @@ static ErlNifFunc functions[] = {
   { "linger", 2, nif_linger, 0 },
   { "flush", 1, nif_flush, 0 },
   { "flush", 2, nif_flush, 0 },
-  { "stay_awake", 1, nif_stay_awake, 0 },
+  { "stay_awake", 2, nif_stay_awake, 0 },
   { "is_awake", 0, nif_is_awake, 0 },
   { "children_hold_writes", 1, nif_children_hold_writes, 0 },
   { "detector", 1, nif_detector, 0 },

@@ -557,7 +557,9 @@ tune(struct nif_instance *instance, ERL_NIF_TERM what, unsigned number,
   } else if (what == nif_atoms.quorum) {
     holt_children_quorum(replica, number);
   } else if (what == nif_atoms.paused) {
-    holt_children_woke(replica, &now, number);
+    const struct holt_time woke = { .mono_ms = now.mono_ms,
+                                    .wall_ms = nif_os_wall_ms() };
+    holt_children_woke(replica, &woke, number);
   } else {
     holt_children_balance(replica, number != 0);
   }

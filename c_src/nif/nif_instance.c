@@ -30,7 +30,8 @@ struct nif_library {
   ErlNifRWLock *lock;
   ErlNifTime start_ns;
   _Atomic(uint64_t) awake_ms; /* See nif_is_awake_at(). */
-  struct nif_guard *guard;    /* Of all that is read without a lock. */
+  _Atomic(uint64_t) awake_os_ms;
+  struct nif_guard *guard; /* Of all that is read without a lock. */
   _Atomic(struct nif_instance *) table[TABLE_SIZE];
   struct nif_instance *closed;
 };
@@ -142,16 +143,33 @@ nif_now(ErlNifEnv *env)
   };
 }
 
-void
-nif_set_awake(ErlNifEnv *env, uint64_t until_ms)
+static uint64_t
+os_ms(void)
 {
+  struct timespec now = { 0 };
+  (void)clock_gettime(CLOCK_REALTIME, &now);
+  return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+uint64_t
+nif_os_wall_ms(void)
+{
+  const int64_t wall = (int64_t)os_ms() + atomic_load(&wall_offset_ms);
+  return wall > 0 ? (uint64_t)wall : 0;
+}
+
+void
+nif_set_awake(ErlNifEnv *env, uint64_t until_ms, uint64_t until_os_ms)
+{
+  atomic_store(&library_of(env)->awake_os_ms, until_os_ms);
   atomic_store(&library_of(env)->awake_ms, until_ms);
 }
 
 bool
 nif_is_awake_at(ErlNifEnv *env, uint64_t mono_ms)
 {
-  return mono_ms < atomic_load(&library_of(env)->awake_ms);
+  return mono_ms < atomic_load(&library_of(env)->awake_ms) &&
+         os_ms() < atomic_load(&library_of(env)->awake_os_ms);
 }
 
 ERL_NIF_TERM

@@ -174,9 +174,14 @@ void nif_clock_init(ErlNifEnv *env, ERL_NIF_TERM offset_ms);
 /* Milliseconds since the library was loaded, and since 1970. */
 struct holt_time nif_now(ErlNifEnv *env);
 
+/* The operating system's wall clock.  Erlang's lags after a suspension. */
+uint64_t nif_os_wall_ms(void);
+
 /* A deadline that the heartbeat process keeps extending.  Once it has passed,
- * the VM may have been paused for long enough to lose its children. */
-void nif_set_awake(ErlNifEnv *env, uint64_t until_ms);
+ * the VM may have been paused for long enough to lose its children.  It is also
+ * given on the operating system's wall clock, because the monotonic one stands
+ * still in a suspended machine. */
+void nif_set_awake(ErlNifEnv *env, uint64_t until_ms, uint64_t until_os_ms);
 bool nif_is_awake_at(ErlNifEnv *env, uint64_t mono_ms);
 
 /* {invalid, Reason}. */

@@ -220,21 +220,22 @@ nif_has_missed(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 /*--------------------------------------------------------------------
  * Pauses */
 
-/* stay_awake(UntilMs) -> ok.  The time is Erlang's monotonic one. */
+/* stay_awake(UntilMs, UntilOsMs) -> ok.  UntilMs is Erlang's monotonic time. */
 ERL_NIF_TERM
 nif_stay_awake(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
   (void)argc;
   ErlNifSInt64 until_ms;
-  if (enif_get_int64(env, argv[0], &until_ms) == 0) {
+  ErlNifUInt64 until_os_ms;
+  if (enif_get_int64(env, argv[0], &until_ms) == 0 ||
+      enif_get_uint64(env, argv[1], &until_os_ms) == 0) {
     return enif_make_badarg(env);
   }
   /* In this order, a pause between the two readings shortens the time. */
   const uint64_t now_ms = nif_now(env).mono_ms;
   const ErlNifTime erlang_ms = enif_monotonic_time(ERL_NIF_MSEC);
-  nif_set_awake(env, until_ms > erlang_ms
-                       ? now_ms + ((uint64_t)until_ms - (uint64_t)erlang_ms)
-                       : 0);
+  const uint64_t left_ms = (uint64_t)until_ms - (uint64_t)erlang_ms;
+  nif_set_awake(env, until_ms > erlang_ms ? now_ms + left_ms : 0, until_os_ms);
   return nif_atoms.ok;
 }
 

@@ -85,7 +85,7 @@
 %% What is to be done about them: called by {@link holt_children}.
 -export([children_attend/1, children_next/1, children_tune/3]).
 %% After a netsplit: called by {@link holt_settling} and {@link holt_map_reads}.
--export([stay_awake/1, is_awake/0, put_if_awake/3, children_hold_writes/1]).
+-export([stay_awake/2, is_awake/0, put_if_awake/3, children_hold_writes/1]).
 -export([children_settle/1, children_settlement/1, child_verdict/2, child_is_unsettled/2]).
 -export([catch_up/1, caught_up/2, map_mark/1, key_mark/2, has_missed/3]).
 %% Rings: values of whoever calls.
@@ -591,9 +591,9 @@ child_displaced(_Name, _Id) -> erlang:nif_error(not_loaded).
 -spec children_settle(Name :: atom()) -> Round :: non_neg_integer() | invalid().
 children_settle(_Name) -> erlang:nif_error(not_loaded).
 
-%% @doc Makes {@link is_awake/0} true until this deadline.
--spec stay_awake(holt_deadline:deadline()) -> ok.
-stay_awake(_Deadline) -> erlang:nif_error(not_loaded).
+%% @doc Makes {@link is_awake/0} true until this deadline, or this time of `os:system_time/1'.
+-spec stay_awake(holt_deadline:deadline(), OsMs :: non_neg_integer()) -> ok.
+stay_awake(_Deadline, _OsMs) -> erlang:nif_error(not_loaded).
 
 %% @doc Returns `false' if this node may have been paused; see {@link holt_waking}.
 -spec is_awake() -> boolean().

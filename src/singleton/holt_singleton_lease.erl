@@ -16,7 +16,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([start_link/1, token/1, not_ready/0]).
+-export([start_link/1, token/1, not_ready/0, check_all/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 %% How long a stopping node waits at least for the child's open calls and casts, and how long if its
@@ -53,7 +53,7 @@
     tries = 1 :: non_neg_integer(),
     %% The child is to stop, and the lease to be released then.
     is_ending = false :: boolean(),
-    %% A release was announced while a request was under way.
+    %% A release was announced, or a check asked for, while a request was under way.
     is_woken = false :: boolean(),
     timers = #{} :: #{tick | start | stop | kill | quiet | shutdown => reference()}
 }).
@@ -88,6 +88,17 @@ not_ready() ->
         {Id, Lease} <- [holt_node_facts:get({?MODULE, Name})],
         Reason <- holt_deadline:poll(fun() -> faults(Lease) end, Deadline, [not_checked])
     ].
+
+%% @doc Has this node's leases renewed at once.  Their timers stand still in a suspended machine,
+%% and only the store can tell that from a step of the wall clock.
+-spec check_all() -> ok.
+check_all() ->
+    Leases = [
+        Lease
+     || {Name, _OrphanMs} <- holt_nif:instances(),
+        {_Id, Lease} <- [holt_node_facts:get({?MODULE, Name})]
+    ],
+    lists:foreach(fun(Lease) -> gen_server:cast(Lease, check) end, Leases).
 
 -spec faults(Lease :: atom()) -> [Reason :: term()] | again.
 faults(Lease) ->
@@ -129,6 +140,8 @@ handle_cast(released, #data{token = none, backoff = Backoff} = Data) ->
         {compete, Next} -> {noreply, wake(Data#data{backoff = Next})};
         {wait, Next} -> {noreply, Data#data{backoff = Next}}
     end;
+handle_cast(check, #data{token = Token, task = Task} = Data) when Token =/= none; Task =/= none ->
+    {noreply, wake(Data)};
 handle_cast(leaving, #data{backoff = Backoff} = Data) ->
     {noreply, Data#data{backoff = holt_singleton_backoff:resume(Backoff), tries = ?TAKEOVER_TRIES}};
 handle_cast(restarted, #data{token = Token, guard = none} = Data) when Token =/= none ->
@@ -393,7 +406,12 @@ give_up_start(#data{config = #{name := Registry, id := Id}, hangs = Hangs} = Dat
 extend(SentMs, #data{config = #{lease := Table, lease_ms := Ms}, token = Token} = Data) ->
     At = fun(Percent) -> SentMs + Ms * Percent div 100 end,
     true = ets:insert(Table, {token, Token, At(90)}),
-    Timed = start_timer(kill, At(90), start_timer(stop, At(70), start_timer(tick, At(20), Data))),
+    RenewAt =
+        case Data#data.is_woken of
+            true -> SentMs;
+            false -> At(20)
+        end,
+    Timed = start_timer(kill, At(90), start_timer(stop, At(70), start_timer(tick, RenewAt, Data))),
     note(ok, Timed).
 
 -spec lose(Why :: unicode:chardata(), #data{}) -> #data{}.

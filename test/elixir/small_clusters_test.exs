@@ -16,19 +16,63 @@ defmodule Holt.SmallClustersTest do
     before = running([a])
     b = Test.add_node(cluster, children: Notebook.tree(:changed))
     assert running([a, b]) == before
-    assert_successors_stay(a, [b], fn -> :ok end)
+    assert_successors_stay(a, [b], fn _ms -> :ok end)
+  end
+
+  test "a step of the clock restarts nothing, and the successors of a suspended machine stay" do
+    {a, b, clocks} = pair_with_clocks()
+    before = running([a, b])
+
+    for wall_ms <- [60_000, 0] do
+      shift(clocks, wall_ms, 0)
+      Lab.await(fn -> not Test.call(a, :holt_heartbeat, :is_waking, []) end)
+      assert running([a, b]) == before
+    end
+
+    assert_successors_stay(a, [b], &shift(clocks, 0, -&1))
+    Lab.await(fn -> abs(Test.call(b, :holt_clock_offsets, :all, [])[a]) < 1000 end)
+  end
+
+  @tag :extended
+  test "the successors stay if the wall clock is yet to be corrected after a suspension" do
+    {a, b, clocks} = pair_with_clocks()
+    {successors, ms} = replace(a, [b])
+    shift(clocks, -ms, -ms)
+    :ok = Test.thaw(a)
+    assert running([a, b]) == successors
+  end
+
+  @tag :extended
+  test "a jump of the clock has a lease checked at once" do
+    db = :holt_ct_postgres.start()
+    on_exit(fn -> :holt_ct_postgres.stop(db) end)
+    {clocks, args} = clocks()
+    child = %{id: :job, start: {:gen_event, :start_link, []}}
+    options = %{child: child, store: :holt_ct_postgres.store(%{}), lease_ms: 3_600_000}
+    children = [:holt_ct_postgres.pool(db), :holt_singleton.child_spec(options)]
+    %{nodes: [a]} = Test.start_cluster(1, children: children, args: args)
+    {:ok, pid} = Test.call(a, :holt_singleton, :await, [:job, 30_000])
+    lease = fn -> :holt_ct_postgres.sql(db, "SELECT max(lease_until)::text FROM holt_store") end
+    before = lease.()
+    shift(clocks, 7_200_000, 0)
+    Lab.await(fn -> lease.() != before end)
+    assert Test.call(a, Process, :alive?, [pid])
+
+    {:ok, _} = :holt_ct_postgres.sql(db, "UPDATE holt_store SET token = DEFAULT")
+    shift(clocks, 14_400_000, 0)
+    Lab.await(fn -> not Test.call(a, Process, :alive?, [pid]) end)
   end
 
   @tag :extended
   test "the successors of a majority stay" do
     %{nodes: [a | others]} = cluster(3)
-    assert_successors_stay(a, others, fn -> :ok end)
+    assert_successors_stay(a, others, fn _ms -> :ok end)
   end
 
   @tag :extended
   test "the successors stay if the connection was closed during the freeze" do
     %{nodes: [a, b]} = cluster(2)
-    assert_successors_stay(a, [b], fn -> true = Test.call(b, Node, :disconnect, [a]) end)
+    assert_successors_stay(a, [b], fn _ms -> true = Test.call(b, Node, :disconnect, [a]) end)
   end
 
   @tag :extended
@@ -97,9 +141,33 @@ defmodule Holt.SmallClustersTest do
     assert Test.call(b, :sys, :get_state, [pid]) == {7, [:tea]}
   end
 
-  defp cluster(count) do
-    env = [holt: [silence_ms: @silence_ms]]
-    %{nodes: nodes} = cluster = Test.start_cluster(count, children: Notebook.tree(:first), env: env)
+  # The first node has all children, and clocks that shift/3 sets.
+  defp pair_with_clocks do
+    {clocks, args} = clocks()
+    %{nodes: [a]} = cluster = cluster(1, args: args)
+    b = Test.add_node(cluster, args: [])
+    running([a, b])
+    {a, b, clocks}
+  end
+
+  defp clocks do
+    dir = Path.join(System.tmp_dir!(), "holt_clocks_#{System.pid()}")
+    File.mkdir_p!(dir)
+    on_exit(fn -> File.rm_rf!(dir) end)
+    source = Path.expand("../c/watch/clocks.c", __DIR__)
+    {_, 0} = System.cmd("cc", ~w(-shared -fPIC -o clocks.so) ++ [source], cd: dir)
+    shift("#{dir}/shifts", 0, 0)
+    preload = ~c"#{System.get_env("LD_PRELOAD")} #{dir}/clocks.so"
+    {"#{dir}/shifts", ~w(-env HOLT_CLOCKS_FILE #{dir}/shifts -env LD_PRELOAD)c ++ [preload]}
+  end
+
+  # The node has mapped the file, which must therefore not be truncated.
+  defp shift(clocks, wall_ms, monotonic_ms),
+    do: File.write!(clocks, <<wall_ms::native-64, monotonic_ms::native-64>>, [:read])
+
+  defp cluster(count, options \\ []) do
+    options = [children: Notebook.tree(:first), env: [holt: [silence_ms: @silence_ms]]] ++ options
+    %{nodes: nodes} = cluster = Test.start_cluster(count, options)
     Lab.ready(nodes, [Lab.Unique, Lab.Saved, Lab.Names])
     Lab.all(hd(nodes), {Notebook, :start}, Enum.map(@keys, &[&1]))
     assert add(hd(nodes), :tea) == [[:tea]]
@@ -115,12 +183,8 @@ defmodule Holt.SmallClustersTest do
     for {{_, pid}, write} <- Enum.zip(replaced, Stream.cycle(@writes)),
         do: Test.call(frozen, GenServer, :call, [pid, {:after_pause, write, book}])
 
-    :ok = Test.call(frozen, :logger, :set_primary_config, [:level, :none])
-    :ok = Test.freeze(frozen)
-    Lab.await(fn -> length(Lab.alive(others)) == length(@keys) end)
-    assert add(other, :milk) == [[:milk, :tea]]
-    successors = Enum.sort(Lab.alive(others))
-    before_thaw.()
+    {successors, ms} = replace(frozen, others)
+    before_thaw.(ms)
     :ok = Test.thaw(frozen)
 
     assert running([frozen | others]) == successors
@@ -129,6 +193,18 @@ defmodule Holt.SmallClustersTest do
     saved = Lab.all(other, {Notebook, :saved}, Enum.map(@keys, &[&1]))
     assert Enum.uniq(saved) == [{[:milk, :tea], {:ok, :milk}}]
     Lab.await(fn -> Test.call(frozen, :holt_nif, :is_awake, []) end)
+  end
+
+  # Freezes a node, and returns its children's successors and a time for which it has not run.
+  defp replace(frozen, [other | _] = others) do
+    :ok = Test.call(frozen, :logger, :set_primary_config, [:level, :none])
+    threads = "/proc/#{:holt_test.os_pid(frozen)}/task/*/stat"
+    :ok = Test.freeze(frozen)
+    Lab.await(fn -> Enum.all?(Path.wildcard(threads), &(File.read!(&1) =~ ") T ")) end)
+    began = System.monotonic_time(:millisecond)
+    Lab.await(fn -> length(Lab.alive(others)) == length(@keys) end)
+    assert add(other, :milk) == [[:milk, :tea]]
+    {Enum.sort(Lab.alive(others)), System.monotonic_time(:millisecond) - began - 1}
   end
 
   defp pause(nodes, meanwhile) do

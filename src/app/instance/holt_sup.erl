@@ -8,6 +8,8 @@
 
 -export([start_link/1]).
 -export([init/1]).
+%% For holt_heartbeat
+-export([recover_from_pause/0]).
 
 %% @doc Start the supervisor of the application.
 -spec start_link([holt_discovery_options:source()]) -> {ok, pid()} | {error, term()}.
@@ -43,7 +45,7 @@ init(Sources) ->
     ok = holt_heartbeat:new_table(),
     Heartbeat = #{
         id => holt_heartbeat,
-        start => {holt_heartbeat, start_link, [fun holt_waking:await_end/0]}
+        start => {holt_heartbeat, start_link, [fun ?MODULE:recover_from_pause/0]}
     },
     Janitor = #{id => holt_janitor, start => {holt_janitor, start_link, [holt_instance]}},
     Discovery = holt_discovery_sup:child_specs(Sources),
@@ -65,3 +67,8 @@ init(Sources) ->
 -spec shutdown(Server :: module()) -> timeout().
 shutdown(holt_outbox) -> infinity;
 shutdown(_Server) -> 30000.
+
+-spec recover_from_pause() -> ok.
+recover_from_pause() ->
+    ok = holt_singleton_lease:check_all(),
+    holt_waking:await_end().

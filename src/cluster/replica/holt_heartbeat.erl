@@ -7,6 +7,9 @@
 %% `{holt_node, Node, {silent, LagMs} | alive}', and other processes read {@link state/1}.
 %%
 %% It also notices when this node itself was paused, and notifies the supervisors and registries.
+%% In a suspended machine the monotonic clock stands still, so the wall clock counts too.  That may
+%% be corrected only some time after the resume, so the clocks in the peers' heartbeats count as
+%% well.  A step of the wall clock thus looks like a pause in which nothing was taken over.
 %%
 %% The process never waits for a connection, and never closes one. It opens only those that were
 %% lost in a pause.
@@ -30,10 +33,11 @@
 -define(TABLE, holt_nodes).
 %% The key of one more row, which lists the nodes that are not alive.
 -define(SUSPECTS, {suspects}).
-%% The key of a row with the time of the last tick, and of the end of the last long pause.
+%% The key of a row with the times of the last tick, and the end of the last long pause.
 -define(CLOCK, {clock}).
 
 -type state() :: alive | suspect | silent.
+-type clocks() :: {MonotonicMs :: integer(), WallMs :: integer()}.
 
 -record(data, {
     silence_ms :: pos_integer() | infinity,
@@ -43,7 +47,7 @@
     await_end :: fun(() -> ok),
     %% The monitor of the process that runs that function, after a pause.
     waking = none :: reference() | none,
-    ticked_ms = erlang:monotonic_time(millisecond) :: integer()
+    ticked = clocks() :: clocks()
 }).
 
 %% @doc Starts the detector. After a pause, the node counts as waking until `AwaitEnd' has returned.
@@ -101,7 +105,7 @@ late_ms() ->
 %% unless the pause was long enough for a failover.
 -spec waking_ms() -> non_neg_integer().
 waking_ms() ->
-    try woke_at(holt_deadline:new(0)) of
+    try woke_at(clocks()) of
         none -> 0;
         WokeMs -> holt_deadline:left(WokeMs + late_ms())
     catch
@@ -117,17 +121,25 @@ is_waking() ->
         exit:_ApplicationIsStopped -> false
     end.
 
--spec woke_at(NowMs :: integer()) -> integer() | none.
-woke_at(Now) ->
+-spec woke_at(clocks()) -> integer() | none.
+woke_at({Now, _} = Clocks) ->
     case ets:lookup(?TABLE, ?CLOCK) of
-        [{_, {TickMs, WokeMs}}] ->
-            case is_long_pause(Now - TickMs) of
+        [{_, {Ticked, WokeMs}}] ->
+            case is_long_pause(elapsed_ms(Ticked, Clocks)) of
                 true -> Now;
                 false -> WokeMs
             end;
         [] ->
             none
     end.
+
+-spec clocks() -> clocks().
+clocks() ->
+    {erlang:monotonic_time(millisecond), os:system_time(millisecond)}.
+
+-spec elapsed_ms(From :: clocks(), To :: clocks()) -> integer().
+elapsed_ms({FromMs, FromWallMs}, {ToMs, ToWallMs}) ->
+    max(ToMs - FromMs, ToWallMs - FromWallMs).
 
 %% Whether the peers may have taken over after this time without a tick.
 -spec is_long_pause(Ms :: integer()) -> boolean().
@@ -207,10 +219,11 @@ handle_info({beat, Node, Ms} = Beat, #data{detector = Detector} = Data) when
         Added -> handle_info(Beat, Added)
     end;
 handle_info({beat, Node, Ms, ClockMs}, Data) when is_atom(Node), is_integer(ClockMs) ->
-    ok = holt_peer_clock:received(Node, ClockMs),
-    handle_info({beat, Node, Ms}, Data);
+    handle_info({beat, Node, Ms}, compare_clocks(Node, ClockMs, Data));
 handle_info({clock, Node, Ms}, Data) when is_atom(Node), is_integer(Ms) ->
-    ok = holt_peer_clock:received(Node, Ms),
+    {noreply, compare_clocks(Node, Ms, Data)};
+handle_info({clock_jumped, Node, Ms}, Data) when is_atom(Node), is_integer(Ms) ->
+    ok = holt_peer_clock:jumped(Node, Ms),
     {noreply, Data};
 handle_info(tick, #data{detector = none} = Data) ->
     lists:foreach(fun holt_peer_clock:send/1, nodes()),
@@ -257,26 +270,49 @@ add(Node, #data{detector = Detector, contacts = Contacts} = Data) ->
 %% The supervisors must know of a pause before they receive the takeovers. A peer sends those only
 %% after it has heard from this node again, and this process has a high priority.
 -spec report_pause(#data{}) -> #data{}.
-report_pause(#data{ticked_ms = TickedMs, waking = Waking} = Data) ->
-    Now = erlang:monotonic_time(millisecond),
-    true = ets:insert(?TABLE, {?CLOCK, {Now, woke_at(Now)}}),
-    case is_long_pause(Now - TickedMs) of
+report_pause(#data{ticked = {TickMs, _} = Ticked, waking = Waking} = Data) ->
+    {Now, WallMs} = Clocks = clocks(),
+    true = ets:insert(?TABLE, {?CLOCK, {Clocks, woke_at(Clocks)}}),
+    Ms = elapsed_ms(Ticked, Clocks),
+    Next = Data#data{ticked = Clocks},
+    case is_long_pause(Ms) of
         true ->
-            wake(min(Now - TickedMs, 1 bsl 31), Data#data{ticked_ms = Now});
+            announce_jump(Ms - (Now - TickMs), wake(Ms, Next));
         false when Waking =:= none ->
-            ok = holt_nif:stay_awake(Now + long_pause_ms()),
-            Data#data{ticked_ms = Now};
+            ok = holt_nif:stay_awake(Now + long_pause_ms(), WallMs + long_pause_ms()),
+            Next;
         false ->
-            Data#data{ticked_ms = Now}
+            Next
     end.
 
+%% One suspension shows in the wall clock and in many heartbeats, which share one report.
+-spec compare_clocks(node(), PeerMs :: integer(), #data{}) -> #data{}.
+compare_clocks(Node, PeerMs, Before) ->
+    GainMs = holt_peer_clock:received(Node, PeerMs),
+    Data = report_pause(Before),
+    case is_long_pause(GainMs) andalso Data#data.waking =:= none of
+        true -> announce_jump(GainMs, wake(GainMs, Data));
+        false -> Data
+    end.
+
+%% The peers hear this, so it has to follow the report.  In a freeze the clock has missed nothing.
+-spec announce_jump(MissedMs :: integer(), #data{}) -> #data{}.
+announce_jump(MissedMs, Data) ->
+    case MissedMs > late_ms() of
+        true -> holt_peer_clock:announce_jump();
+        false -> ok
+    end,
+    Data.
+
 -spec wake(PausedMs :: pos_integer(), #data{}) -> #data{}.
-wake(PausedMs, #data{await_end = AwaitEnd} = Data) ->
+wake(PausedMs, #data{await_end = AwaitEnd, ticked = {Now, _} = Clocks} = Data) ->
+    ok = holt_nif:stay_awake(Now, 0),
+    true = ets:insert(?TABLE, {?CLOCK, {Clocks, Now}}),
     ok = notify(node(), woke),
     %% The other kinds of instance refuse the call.
     Report = fun({Name, _}) ->
         ok = holt_news:note_change(Name),
-        holt_nif:children_tune(Name, paused, PausedMs)
+        holt_nif:children_tune(Name, paused, min(PausedMs, 1 bsl 31))
     end,
     lists:foreach(Report, holt_nif:instances()),
     {_, Monitor} = spawn_opt(AwaitEnd, [{monitor, [{tag, awake}]}]),

@@ -9,7 +9,7 @@
 -module(holt_peer_clock).
 
 %% For holt_heartbeat
--export([send/1, received/2, resumed/1, forget/1]).
+-export([send/1, received/2, announce_jump/0, jumped/2, resumed/1, forget/1]).
 %% For requests
 -export([convert/2, convert_deadline/2, has_crossed_silence/2]).
 
@@ -23,13 +23,35 @@ send(Node) ->
     _ = erlang:send({holt_heartbeat, Node}, Clock, [noconnect, nosuspend]),
     ok.
 
--spec received(node(), PeerMs :: integer()) -> ok.
+%% @doc Takes a peer's time, and returns by how much its clock has gained on this node's.
+%%
+%% The heartbeats that have waited for a suspended machine arrive together, and each gains only one
+%% interval.  So gains add up until a heartbeat has none.
+-spec received(node(), PeerMs :: integer()) -> GainMs :: non_neg_integer().
 received(Node, PeerMs) ->
     Sample = PeerMs - holt_deadline:new(0),
-    case holt_node_facts:get({offset, Node}) of
-        none -> holt_node_facts:put({offset, Node}, Sample);
-        Offset -> holt_node_facts:put({offset, Node}, max(Sample, Offset - ?DRIFT_MS))
-    end.
+    Earlier = holt_node_facts:take({gain, Node}, 0),
+    NoiseMs = holt_heartbeat:late_ms() div 10,
+    {Next, Gain} =
+        case holt_node_facts:get({offset, Node}) of
+            none -> {Sample, 0};
+            Offset when Sample > Offset + NoiseMs -> {Sample, Earlier + Sample - Offset};
+            Offset -> {max(Sample, Offset - ?DRIFT_MS), 0}
+        end,
+    ok = holt_node_facts:put({offset, Node}, Next),
+    ok = holt_node_facts:put({gain, Node}, Gain),
+    Gain.
+
+%% @doc Tells the peers that this node's clock may have stood still.  They would take that for a
+%% delay, and convert their deadlines to times that are too late.
+-spec announce_jump() -> ok.
+announce_jump() ->
+    Jump = {clock_jumped, node(), holt_deadline:new(0)},
+    lists:foreach(fun(Node) -> holt_send:offer({holt_heartbeat, Node}, Jump) end, nodes()).
+
+-spec jumped(node(), PeerMs :: integer()) -> ok.
+jumped(Node, PeerMs) ->
+    holt_node_facts:put({offset, Node}, PeerMs - holt_deadline:new(0)).
 
 %% @doc Notes that a silent node is heard again.
 -spec resumed(node()) -> ok.
@@ -40,7 +62,7 @@ resumed(Node) ->
 -spec forget(node()) -> ok.
 forget(Node) ->
     Forget = fun(Key) -> holt_node_facts:forget(Key, holt_node_facts:get(Key)) end,
-    lists:foreach(Forget, [{offset, Node}, {resumed, Node}]).
+    lists:foreach(Forget, [{offset, Node}, {gain, Node}, {resumed, Node}]).
 
 %% @doc Returns a time of this node on the clock of another, or `none' if that has sent no time.
 -spec convert(node(), Ms :: integer()) -> integer() | none.

@@ -63,7 +63,7 @@ defmodule Lab.Notebook do
 
   def handle_call({:after_pause, write, book}, from, {key, _} = state) do
     Process.put(:book, book)
-    now = System.monotonic_time(:millisecond)
+    now = System.os_time(:millisecond)
     GenServer.reply(from, :ok)
     await_pause(now)
     send(book, {key, write(write, key)})
@@ -77,7 +77,7 @@ defmodule Lab.Notebook do
 
   defp await_pause(last) do
     Process.sleep(20)
-    now = System.monotonic_time(:millisecond)
+    now = System.os_time(:millisecond)
     if now - last < 3 * :holt_heartbeat.late_ms(), do: await_pause(now)
   end
 
