@@ -112,7 +112,7 @@ VERSION := $(shell sed -n 's/.*{vsn, *"\([^"]*\)"}.*/\1/p' src/holt.app.src)
 WARNINGS := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wmissing-prototypes \
             -Wstrict-prototypes
 
-BASE_FLAGS := -std=c11 -fPIC -fvisibility=hidden -fno-common $(WARNINGS) -Iinclude
+BASE_FLAGS := -std=c11 -fvisibility=hidden -fno-common $(WARNINGS) -Iinclude
 
 # rebar3 tells its hooks which OTP it runs on, which may not be the one on PATH.
 ifdef ERLANG_ROOT_DIR
@@ -200,7 +200,7 @@ native: $(NIF)
 $(NIF): $(call objects,$(NIF_TREE),$(NIF_SRC)) $(NATIVE)/libholt.a
 	$(say) LD $@
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(NIF_LDFLAGS) $(LDFLAGS) -o $@.new $^
+	$(Q)$(CC) $(LDFLAGS) $(NIF_LDFLAGS) -o $@.new $^
 	@mv -f $@.new $@
 
 $(NATIVE)/libholt.a: $(call objects,release,$(CORE_SRC))
@@ -230,6 +230,9 @@ USES_OTP := $(LIBCLIENT_SRC) $(PROGRAM_SRC) \
   $(NIF_SRC) $(CLIENT_SRC) $(TEST_NIF_SRC) $(RACES_SRC) $(TEST_NODE_SRC) $(TIMED_SRC)
 
 # One set of rules per tree: objects, and the programs made of them.
+#
+# Firmware builds put -fPIE and -pie into the flags of every dependency. The last such option wins,
+# so -fPIC and -shared come after the user's flags.
 define tree
 $(call objects,$1,$(USES_OTP)): $(NATIVE)/$1/erts.id
 $(call objects,$1,$(NODE_SRC) $(CLIENT_SRC)): src/holt.app.src
@@ -237,7 +240,7 @@ $(call objects,$1,$(NODE_SRC) $(CLIENT_SRC)): src/holt.app.src
 $(NATIVE)/$1/%.o: %.c Makefile $(NATIVE)/$1/compiler.id
 	$$(say) CC $$<
 	@mkdir -p $$(@D)
-	$$(Q)$$(CC) $(BASE_FLAGS) $$($1_FLAGS) $$(call FOLDER_FLAGS,$$<) $$(CFLAGS) \
+	$$(Q)$$(CC) $(BASE_FLAGS) $$($1_FLAGS) $$(call FOLDER_FLAGS,$$<) $$(CFLAGS) -fPIC \
 	  -MMD -MP -c -o $$@ $$<
 
 $(NATIVE)/$1/test_unit: $(call objects,$1,$(CORE_SRC) $(LIB_SRC) $(UNIT_SRC))
@@ -265,8 +268,8 @@ $(NATIVE)/$1/libholt-client.a: $(call objects,$1,$(LIBCLIENT_SRC) c_src/core/bas
 
 $(NATIVE)/$1/libholt-client.so: $(call objects,$1,$(LIBCLIENT_SRC) c_src/core/base/etf.c)
 	$$(say) LD $$@
-	$$(Q)$$(CC) -shared -Wl,-soname,$(LIBCLIENT_SONAME),--exclude-libs,ALL $$($1_FLAGS) \
-	  $$(LDFLAGS) -o $$@ $$^ $$(EI_LIBS)
+	$$(Q)$$(CC) -Wl,-soname,$(LIBCLIENT_SONAME),--exclude-libs,ALL $$($1_FLAGS) \
+	  $$(LDFLAGS) -shared -o $$@ $$^ $$(EI_LIBS)
 
 $(NATIVE)/$1/puppet: $(call objects,$1,test/c/program/puppet.c) $(NATIVE)/$1/libholt-client.a
 	$$(say) LD $$@
@@ -289,13 +292,13 @@ TIMED := $(CURDIR)/$(NATIVE)/timed/holt
 $(TIMED)/priv/holt_nif.so: $(call objects,timed,$(CORE_SRC) $(NIF_SRC) $(TIMED_SRC))
 	$(say) LD $@
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(NIF_LDFLAGS) $(LDFLAGS) -o $@ $^ \
+	$(Q)$(CC) $(LDFLAGS) $(NIF_LDFLAGS) -o $@ $^ \
 	  $$(sed -n 's/^WRAP(\([a-z_]*\),.*/-Wl,--wrap=\1/p' test/c/timed/work.c)
 
 # tools/watch-crashes preloads this.
 $(NATIVE)/signals.so: $(call objects,release,$(WATCH_SRC))
 	$(say) LD $@
-	$(Q)$(CC) -shared $(LDFLAGS) -o $@ $^
+	$(Q)$(CC) $(LDFLAGS) -shared -o $@ $^
 
 # The lock-free parts of the NIF, with a hook before each atomic load.
 PREEMPTED_SRC := c_src/nif/nif_index.c c_src/nif/nif_instance.c
