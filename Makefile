@@ -140,6 +140,7 @@ FOLDER_FLAGS = $(strip \
   $(if $(filter c_src/core/%,$1),-Ic_src/core) \
   $(if $(filter c_src/nif/%,$1),-D_GNU_SOURCE -Ic_src/nif $(ERTS_FLAGS)) \
   $(if $(filter c_src/nif/nif_instance.c,$1),-DNIF_SOURCES_CKSUM=$(NIF_CKSUM)u) \
+  $(if $(filter c_src/nif/nif.c,$1),-DNIF_TARGET='"$(shell $(CC) $(CFLAGS) -dumpmachine)"') \
   $(if $(filter c_src/common/%,$1),$(NODE_FLAGS)) \
   $(if $(filter c_src/node/%,$1),-Ic_src/node $(NODE_FLAGS)) \
   $(if $(filter c_src/client/%,$1),-Ic_src/client $(NODE_FLAGS) -pthread $(EI_FLAGS)) \

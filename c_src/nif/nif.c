@@ -175,4 +175,13 @@ static ErlNifFunc functions[] = {
   { "is_scope", 1, nif_is_scope, 0 },
 };
 
+#define QUOTE(number) #number
+#define DOTTED(major, minor) QUOTE(major) "." QUOTE(minor)
+#define API_VERSION DOTTED(ERL_NIF_MAJOR_VERSION, ERL_NIF_MINOR_VERSION)
+
+/* holt_nif_failure reads this from a library that does not load.  NIF_TARGET
+ * comes from the Makefile. */
+__attribute__((used)) static const char platform[] =
+  "holt_nif platform: " NIF_TARGET " with NIF API " API_VERSION;
+
 ERL_NIF_INIT(holt_nif, functions, load, NULL, upgrade, unload)

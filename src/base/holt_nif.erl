@@ -260,7 +260,14 @@
 load() ->
     %% A test may have a node of which holt takes the wall clock to be wrong, in milliseconds.
     ClockMs = application:get_env(holt, clock_offset_ms, 0),
-    erlang:load_nif(filename:join(priv_dir(), "holt_nif"), ClockMs).
+    Path = filename:join(priv_dir(), "holt_nif"),
+    case erlang:load_nif(Path, ClockMs) of
+        ok ->
+            ok;
+        {error, Failure} ->
+            ok = holt_nif_failure:report(Path ++ ".so", Failure),
+            {error, Failure}
+    end.
 
 %% Beside the ebin folder that this module was loaded from, when the code path
 %% does not know the application by its name.
