@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # The only place that knows how to compile C.  rebar3 (a hook) and mix (a
-# compiler in mix.exs) call `make native`; everything else is for people working
-# on holt itself.  `make help` lists the targets.
+# compiler in mix.exs) call `make rebar-native` and `make app-native`.
+# `make help` lists the targets for people.
 #
 #   V=1           show commands instead of one line per file
 #   JOBS          files compiled at a time; one for each processor
@@ -24,6 +24,8 @@
 #   cover      by clang, and counting which lines are run
 #   timed      the NIF that ships, counting the work of each call
 #   clang      nothing but clang's warnings, as errors
+#
+# `make app-native` has its objects in _build/targets, one tree per compiler, flags and OTP.
 
 .DEFAULT_GOAL := all
 .DELETE_ON_ERROR:
@@ -100,8 +102,8 @@ ELIXIRC := $(shell command -v elixirc 2>/dev/null)
 # The daemon and its command line need libraries that the NIF does not.
 has_header = $(shell $(CC) $(CFLAGS) -E -include $1 -x c /dev/null >/dev/null 2>&1 && echo $1)
 NODE_HEADERS := uv.h md5.h confuse.h jansson.h microhttpd.h openssl/hmac.h
-# mix runs `make native` before each command, so that goal does not look for them.
-ifneq ($(MAKECMDGOALS),native)
+# mix runs make before each command, so the goals for the NIF do not look for them.
+ifneq ($(filter-out native app-native rebar-native,$(or $(MAKECMDGOALS),all)),)
 NODE_MISSING := $(filter-out $(foreach h,$(NODE_HEADERS),$(call has_header,$h)),$(NODE_HEADERS))
 endif
 VERSION := $(shell sed -n 's/.*{vsn, *"\([^"]*\)"}.*/\1/p' src/holt.app.src)
@@ -194,9 +196,52 @@ objects = $(patsubst %.c,$(NATIVE)/$1/%.o,$2)
 #-----------------------------------------------------------------------------
 # Native code
 
-## native        Build the NIF, priv/holt_nif.so (all that a dependency needs)
+# Commands that identify a target. The macros tell apart two C libraries behind one compiler.
+COMPILER_ID = echo $(call quote,$(CC) $(CFLAGS) $(LDFLAGS)) && $(CC) -dumpmachine && $(CC) --version
+LIBC_ID = $(CC) $(CFLAGS) -E -dM -include limits.h -x c /dev/null | sort
+ERTS_ID = cat $(call quote,$(ERTS_INCLUDE_DIR))/erl_*.h | cksum
+
+TARGET_TREES := _build/targets
+ifeq ($(MAKECMDGOALS),app-native)
+TARGET_ID := $(shell { export LC_ALL=C; $(COMPILER_ID); $(LIBC_ID); $(ERTS_ID); } 2>&1 | cksum)
+NATIVE := $(TARGET_TREES)/$(firstword $(TARGET_ID))
+NIF    := $(NATIVE)/holt_nif.so
+endif
+
+## native        Build the NIF, priv/holt_nif.so
 .PHONY: native
 native: $(NIF)
+
+# Gives one build of the application, the directory $HOLT_APP_DIR, a NIF of its own. Builds for
+# several targets share these sources, and mix and rebar3 link the priv of each to ours.
+#
+# The build's priv stays a link, to another directory. If it were a directory, mix would copy our
+# priv into it, over a library that a running VM may have mapped.
+.PHONY: app-native
+app-native: $(NIF)
+	@nif=$$PWD/$< && cd "$${HOLT_APP_DIR:?}" && mkdir -p native && \
+	if ! cmp -s "$$nif" native/holt_nif.so; then \
+	  cp "$$nif" holt_nif.$$$$ && mv -f holt_nif.$$$$ native/holt_nif.so; \
+	fi && \
+	if ! [ priv -ef native ]; then \
+	  rm -rf priv && { ln -s native priv 2>/dev/null || cp -R native priv; }; \
+	fi
+
+# A hook of rebar3 is told where the application's build is only if mix runs rebar3. The build of a
+# checkout, or of a part of an umbrella, has a link to our src. A fetched dependency, and holt as
+# the project, use our priv.
+.PHONY: rebar-native
+rebar-native:
+	@app=$$REBAR_BARE_COMPILER_OUTPUT_DIR; \
+	if [ "$${app##*/}" = holt ] && ! [ "$$app" -ef . ]; then \
+	  HOLT_APP_DIR=$$app $(MAKE) app-native; exit; \
+	fi; \
+	for app in "$$REBAR_CHECKOUTS_OUT_DIR/holt" "$$REBAR_DEPS_DIR/holt"; do \
+	  if [ "$$app/src" -ef src ] && ! [ "$$app" -ef . ] && ! [ "$$REBAR_ROOT_DIR" -ef . ]; then \
+	    HOLT_APP_DIR=$$app $(MAKE) app-native; exit; \
+	  fi; \
+	done; \
+	$(MAKE) native
 
 $(NIF): $(call objects,$(NIF_TREE),$(NIF_SRC)) $(NATIVE)/libholt.a
 	$(say) LD $@
@@ -218,14 +263,13 @@ record = mkdir -p $(@D) && now=$$($1) && { [ "$$now" = "$$(cat $@ 2>/dev/null)" 
 .PHONY: FORCE
 .PRECIOUS: $(NATIVE)/%/compiler.id
 $(NATIVE)/%/compiler.id: FORCE
-	@$(call record,echo $(call quote,$(CC) $(CFLAGS) $(LDFLAGS)) && $(CC) -dumpmachine && \
-	  $(CC) --version)
+	@$(call record,$(COMPILER_ID))
 
 $(NATIVE)/%/erts.id: FORCE
 	@test -f $(call quote,$(ERTS_INCLUDE_DIR))/erl_nif.h || { \
 	  echo "holt: no erl_nif.h in" $(call quote,$(ERTS_INCLUDE_DIR)). \
 	    "Install OTP's headers (Debian: erlang-dev) or set ERTS_INCLUDE_DIR." >&2; exit 1; }
-	@$(call record,cat $(call quote,$(ERTS_INCLUDE_DIR))/erl_*.h | cksum)
+	@$(call record,$(ERTS_ID))
 
 USES_OTP := $(LIBCLIENT_SRC) $(PROGRAM_SRC) \
   $(NIF_SRC) $(CLIENT_SRC) $(TEST_NIF_SRC) $(RACES_SRC) $(TEST_NODE_SRC) $(TIMED_SRC)
@@ -696,7 +740,7 @@ clean: clean-native
 
 .PHONY: clean-native
 clean-native:
-	@rm -rf $(NATIVE) $(NIF) $(HOLTD) $(CLIENT)
+	@rm -rf $(NATIVE) $(TARGET_TREES) $(NIF) $(HOLTD) $(CLIENT)
 
 ## help          Show this list
 .PHONY: help

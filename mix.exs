@@ -12,9 +12,10 @@ defmodule Mix.Tasks.Compile.HoltMake do
       Mix.raise("holt needs make and a C compiler to build its native code")
     end
 
-    arguments = ["-s", "native", "ERL_ROOT=#{:code.root_dir()}"]
+    arguments = ["-s", "app-native", "ERL_ROOT=#{:code.root_dir()}"]
     # A make further up speaks to its own children, not to ours.
     env = [{"MAKEFLAGS", nil}, {"MFLAGS", nil}, {"MAKELEVEL", nil}]
+    env = [{"HOLT_APP_DIR", Mix.Project.app_path()} | env]
     options = [cd: __DIR__, env: env, stderr_to_stdout: true, into: IO.stream(:stdio, :line)]
     build = Task.async(System, :cmd, [make, arguments, options])
 
@@ -27,8 +28,6 @@ defmodule Mix.Tasks.Compile.HoltMake do
         Mix.raise("holt: #{make} #{Enum.join(arguments, " ")} exited with #{status}")
       end
 
-      # priv may not have existed when mix looked for it.
-      Mix.Project.build_structure()
       result
     end)
 
@@ -37,8 +36,7 @@ defmodule Mix.Tasks.Compile.HoltMake do
 
   @impl true
   def clean do
-    File.rm(Path.join(__DIR__, "priv/holt_nif.so"))
-    File.rm_rf(Path.join(__DIR__, "_build/native/release"))
+    File.rm_rf(Path.join(__DIR__, "_build/targets"))
     :ok
   end
 end

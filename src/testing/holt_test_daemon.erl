@@ -87,7 +87,12 @@ program(Name) ->
 -spec built(string()) -> file:filename().
 built(Name) ->
     Root = filename:dirname(filename:dirname(code:which(holt_registry))),
-    filename:join([Root, "priv", Name]).
+    InBuild = filename:join([Root, "priv", Name]),
+    case filelib:is_regular(InBuild) of
+        true -> InBuild;
+        %% `make node' writes beside the sources, to which mix and rebar3 link `include'.
+        false -> filename:join([Root, "include", "..", "priv", Name])
+    end.
 
 %% @doc Arguments in any locale: Erlang would write text in that of the machine.
 -spec utf8([string()]) -> [binary()].
