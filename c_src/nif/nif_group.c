@@ -126,7 +126,7 @@ nif_some_entries(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
                       nif_some_entries, &answer)) {
     return answer;
   }
-  wanted.max = max;
+  wanted.max = max < SIZE_MAX ? (size_t)max : SIZE_MAX;
   return nif_rows_answer(&call, &wanted, "entries", nif_some_entries, argc,
                          argv);
 }
