@@ -64,7 +64,13 @@ swept(Overdue, Node, #{now := Now, members := Members}) ->
     All = maps:values(rows(Node)),
     put({last_sweep, Node}, {Now, lists:any(fun is_waiting/1, All)}),
     LongAgo = Now - 2 * map_get(poll_ms, holt_sim:setting(config)),
-    Late = [x || #heard{what = {How, _}, ms = Ms} <- All, How =/= later, Ms < LongAgo],
+    %% An answer is older than its row's time if the clock has stepped back during the wake.
+    Late = [
+        x
+     || {{Due, _}, #heard{what = {How, _}, ms = Ms}} <- maps:to_list(rows(Node)),
+        How =/= later,
+        max(Due, Ms) < LongAgo
+    ],
     OnlyCasts = [x || #heard{what = {waiting, _, _}} <- All],
     ?ENSURE(Overdue >= length(Late), {overdue_miscounted, Node}),
     ?ENSURE(Overdue =< length(All) - length(OnlyCasts), {overdue_miscounted, Node}).
