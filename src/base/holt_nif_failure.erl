@@ -9,7 +9,7 @@
 -export([report/2]).
 
 %% @doc Prints the cause and the fix, given an error of `erlang:load_nif/2'. It bypasses the logger,
-%% because a release loads the NIF early in its boot, and halts before a handler has written.
+%% because a release loads the NIF early in its boot, and may halt before the log is written.
 -spec report(file:filename(), {Reason :: atom(), Text :: string()}) -> ok.
 report(File, {Reason, Text}) when Reason =:= load_failed; Reason =:= bad_lib ->
     io:format(
