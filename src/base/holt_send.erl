@@ -3,7 +3,7 @@
 %% @doc Sends a message without waiting for a busy connection.
 -module(holt_send).
 
--export([post/3, offer/2]).
+-export([post/3, offer/2, offer_if_moving/2]).
 
 %% What one process may add to one full connection.  That is four times the default `window_bytes'.
 -define(EXTRA_BYTES_MAX, (1 bsl 20)).
@@ -57,16 +57,40 @@ extras() ->
         Extras -> maps:filter(fun(_Node, {Waiter, _Bytes}) -> is_process_alive(Waiter) end, Extras)
     end.
 
-%% No process has this name.  The send returns when the queue is below its limit again, or closed.
 -spec with_waiter(node(), extras()) -> extras().
 with_waiter(Node, Extras) when is_map_key(Node, Extras) ->
     Extras;
 with_waiter(Node, Extras) ->
-    Extras#{Node => {spawn(erlang, send, [{?MODULE, Node}, room, [noconnect]]), 0}}.
+    Extras#{Node => {start_waiter(Node), 0}}.
+
+%% No process has this name.  The send returns when the queue is below its limit again, or closed.
+-spec start_waiter(node()) -> pid().
+start_waiter(Node) ->
+    spawn(erlang, send, [{?MODULE, Node}, room, [noconnect]]).
+
+%% @doc Queues messages in a full connection if that has had room since this process first tried,
+%% and returns their number.  It is for messages that nothing repeats, which a connection to a
+%% frozen node would take with it when it closes.
+-spec offer_if_moving(pid(), [term()]) -> non_neg_integer().
+offer_if_moving(To, Messages) ->
+    Key = {?MODULE, node(To)},
+    case get(Key) of
+        undefined ->
+            _ = put(Key, start_waiter(node(To))),
+            0;
+        Waiter ->
+            case is_process_alive(Waiter) of
+                true ->
+                    0;
+                false ->
+                    _ = erase(Key),
+                    force_all(To, Messages)
+            end
+    end.
 
 %% The flag has no limit of its own, so it must not apply to the caller's other signals.  Dialyzer
 %% does not know it before OTP 25.3.
--dialyzer({nowarn_function, force/2}).
+-dialyzer({nowarn_function, [force/2, force_all/2]}).
 -spec force(destination(), Message :: term()) -> ok | noconnect | nosuspend.
 force(To, Message) ->
     try process_flag(async_dist, true) of
@@ -77,6 +101,10 @@ force(To, Message) ->
     catch
         error:badarg -> nosuspend
     end.
+
+-spec force_all(pid(), [term()]) -> Sent :: non_neg_integer().
+force_all(To, Messages) ->
+    length(lists:takewhile(fun(Message) -> force(To, Message) =:= ok end, Messages)).
 
 -spec node_of(destination()) -> node().
 node_of({_Name, Node}) -> Node;

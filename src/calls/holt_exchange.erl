@@ -18,8 +18,12 @@ send(Pid, {call, Request}, Sender, Ms) ->
     call(Pid, Request, Sender, Ms);
 send(Pid, {casts, Request}, Sender, _Ms) ->
     call(Pid, Request, Sender, holt_deadline:timeout_ms(infinity));
-send(Pid, {messages, Messages}, _Sender, _Ms) ->
-    {ok, send_all(Pid, Messages, 0)}.
+%% A sender tries once, without any time, and then leaves its cast to a courier.
+send(Pid, {messages, Messages}, _Sender, Ms) ->
+    case send_all(Pid, Messages, 0) of
+        0 when Ms > 0 -> {ok, holt_send:offer_if_moving(Pid, Messages)};
+        Sent -> {ok, Sent}
+    end.
 
 %% What a busy connection does not take stays queued, and so survives the loss of that connection.
 -spec send_all(pid(), [term()], Sent :: non_neg_integer()) -> non_neg_integer().

@@ -19,6 +19,7 @@ all() ->
         full_connection_queues_within_a_bound
     ] ++
         holt_ct:extended([
+            cast_enters_a_full_connection_that_has_moved,
             new_work_avoids_a_suspect,
             no_call_waits_for_the_only_peer,
             no_call_waits_for_a_frozen_daemon,
@@ -143,8 +144,14 @@ idle_instances_send_nothing(_Config) ->
     holt_ct_cluster:await_count(Nodes, names_2, 10).
 
 full_connection_queues_within_a_bound(_Config) ->
+    with_async_dist(fun queue_in_full_connection/0).
+
+cast_enters_a_full_connection_that_has_moved(_Config) ->
+    with_async_dist(fun cast_in_full_connection/0).
+
+with_async_dist(Test) ->
     try erlang:system_info(async_dist) of
-        _ -> queue_in_full_connection()
+        _ -> Test()
     catch
         error:badarg -> {skip, "it needs OTP 25.3"}
     end.
@@ -185,6 +192,43 @@ queue_in_full_connection() ->
     ok = call(A, sys, resume, [holt_replica:process_name(map)]),
     ok = call(A, sys, resume, [holt_courier:process_name(sup)]),
     wait_until(fun() -> length(call(A, holt_supervisor, which_children, [sup])) < ?CHILDREN end).
+
+%% The courier is suspended while the connection has room, so each of its attempts finds it full.
+cast_in_full_connection() ->
+    Env = [{holt, [{silence_ms, 600000}]}],
+    [A, B] = start(2, #{}, #{env => Env, children => [child(holt_names, #{name => names})]}),
+    Box = call(B, erlang, spawn, [timer, sleep, [infinity]]),
+    yes = call(B, holt_names, register_name, [names, box, Box]),
+    wait_until(fun() -> call(A, holt_names, whereis_name, [names, box]) =:= Box end),
+    ok = holt_test:freeze(B),
+    ok = congest(A, B),
+    {Courier, Holder} = call(A, fun() ->
+        ok = holt_names:cast(names, box, hello),
+        Couriers = fun() -> lists:filter(fun is_waiting_courier/1, processes()) end,
+        wait_until(fun() -> Couriers() =/= [] end),
+        [Pid] = [Its || Its <- processes(), is_courier(Its)],
+        Suspender = spawn(fun() -> erlang:suspend_process(Pid), timer:sleep(infinity) end),
+        wait_until(fun() -> process_info(Pid, status) =:= {status, suspended} end),
+        {Pid, Suspender}
+    end),
+    ok = holt_test:thaw(B),
+    ?assertEqual({messages, []}, call(A, erpc, call, [B, erlang, process_info, [Box, messages]])),
+    ok = holt_test:freeze(B),
+    ok = congest(A, B),
+    true = call(A, erlang, exit, [Holder, kill]),
+    wait_until(fun() -> not call(A, erlang, is_process_alive, [Courier]) end),
+    ok = holt_test:thaw(B),
+    Messages = fun() -> call(B, erlang, process_info, [Box, messages]) end,
+    holt_ct:await_equal({messages, [{'$gen_cast', hello}]}, Messages).
+
+is_courier(Pid) ->
+    process_info(Pid, initial_call) =:= {initial_call, {holt_outbox, courier, 3}}.
+
+is_waiting_courier(Pid) ->
+    case is_courier(Pid) andalso process_info(Pid, current_function) of
+        {current_function, {holt_wait, _, _}} -> true;
+        _ -> false
+    end.
 
 goodbye_passes_a_busy_connection(_Config) ->
     [A, Leaver] = start(2, #{distribution => uniform_quorum}, #{}),
