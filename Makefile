@@ -216,13 +216,16 @@ native: $(NIF)
 # several targets share these sources, and mix and rebar3 link the priv of each to ours.
 #
 # The build's priv stays a link, to another directory. If it were a directory, mix would copy our
-# priv into it, over a library that a running VM may have mapped.
+# priv into it, over a library that a running VM may have mapped. What `make node` has built is
+# copied too, so that a release has it.
 .PHONY: app-native
 app-native: $(NIF)
-	@nif=$$PWD/$< && cd "$${HOLT_APP_DIR:?}" && mkdir -p native && \
-	if ! cmp -s "$$nif" native/holt_nif.so; then \
-	  cp "$$nif" holt_nif.$$$$ && mv -f holt_nif.$$$$ native/holt_nif.so; \
-	fi && \
+	@root=$$PWD && cd "$${HOLT_APP_DIR:?}" && mkdir -p native && \
+	for file in $< $(wildcard $(HOLTD) $(CLIENT)); do \
+	  if ! cmp -s "$$root/$$file" native/$${file##*/}; then \
+	    cp "$$root/$$file" new.$$$$ && mv -f new.$$$$ native/$${file##*/} || exit; \
+	  fi; \
+	done && \
 	if ! [ priv -ef native ]; then \
 	  rm -rf priv && { ln -s native priv 2>/dev/null || cp -R native priv; }; \
 	fi
