@@ -535,10 +535,10 @@ defmodule Holt.Entity do
   `{:error, {:older_members, nodes}}` while a hosting member has an older `version`
   or does not answer.
 
-  With PostgreSQL, every node that has loaded an entity in the last minute has to answer, unless it
+  With PostgreSQL, every node that has recently loaded or saved an entity has to answer, unless it
   has stopped gracefully. For those that were never members here, as in a release task, the result
   is `{:error, {:unconnected_nodes, count}}`: call it on a serving node instead. An idle,
-  unconnected node cannot be seen.
+  unconnected node cannot be seen until it does so, and the states migrated by then stay migrated.
 
   It runs `c:migrate/2` in a short-lived process for each state, with `c:load/1` and `index/1` if
   the type has an index, and rests half of the time. It activates no entity, never overwrites a

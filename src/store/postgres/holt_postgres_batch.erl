@@ -91,6 +91,7 @@ save(#{placeholder := Blank} = Handle, Calls) ->
     ],
     {Plain, Indexed} = lists:partition(fun(Row) -> length(Row) =:= 4 end, Rows),
     Written = maps:merge(write(Handle, update, Plain), write(Handle, update_indexed, Indexed)),
+    ok = holt_postgres_signer:stay_visible(Handle),
     Results = maps:merge(Reserved, Written),
     [map_get(Key, Results) || [Key | _] <- Calls].
 

@@ -7,12 +7,14 @@
 %% beside its own work.
 -module(holt_postgres_signer).
 
--export([offer/3, start_renewal/1, cover/1, cover/2, has_signed/1, write/2]).
+-export([offer/3, start_renewal/1, stay_visible/1, cover/1, cover/2, has_signed/1, write/2]).
 
 -export_type([signing/0, renewal/0]).
 
 %% A statement renews the signatures that end within this time.
 -define(MARGIN_MS, 2500).
+%% A save renews them once they have ended this long ago, well within the minute that they are kept.
+-define(UNSIGNED_MS, 20000).
 %% The size of the largest statement.
 -define(SIGNATURES_MAX, 128).
 
@@ -38,6 +40,21 @@ start_renewal(#{signing := {Renewer, _Copies}} = Handle) ->
     case ending(?MARGIN_MS, Handle) of
         [] -> none;
         Needed -> spawn(fun() -> renew(Renewer, Needed, Handle) end)
+    end.
+
+%% @doc Signs in the background if this node has not done so for a while.  A node whose entities are
+%% all active takes no row, and {@link holt_entity_signers} must still find it.
+-spec stay_visible(handle()) -> ok.
+stay_visible(#{signing := anonymous}) ->
+    ok;
+stay_visible(#{signing := {Renewer, _Copies}} = Handle) ->
+    Ends = maps:values(valid(Handle)),
+    case Ends =/= [] andalso holt_deadline:left(lists:max(Ends) + ?UNSIGNED_MS) =:= 0 of
+        true ->
+            _ = spawn(fun() -> renew(Renewer, [], Handle) end),
+            ok;
+        false ->
+            ok
     end.
 
 %% @doc Returns when the table has signatures that cover the handle's takeovers until now.

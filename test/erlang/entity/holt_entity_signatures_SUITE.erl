@@ -36,6 +36,7 @@ all() ->
         holt_ct:extended([
             one_check_vouches_for_all_between_long_polls,
             late_load_signs_again,
+            node_that_only_saves_stops_migrate_all,
             migrate_all_around_a_deploy_from_0_7,
             load_with_valid_signature_passes_hung_renewal,
             slow_early_load_needs_no_check,
@@ -91,6 +92,17 @@ unconnected_signer_stops_migrate_all(Config) ->
     ok = holt_test:kill(Task),
     ?assertEqual(ok, migrate_all(NextTask)),
     ?assertEqual(#{3 => 20}, call(NextTask, holt_entity, versions, [?E])).
+
+node_that_only_saves_stops_migrate_all(Config) ->
+    [Server, Task] = [lone_node(#{version => Version}, Config) || Version <- [1, 2]],
+    [1] = add(Server, ?IDS),
+    sql(Config, "DELETE FROM holt_store" ?SIGNATURES),
+    await(fun() ->
+        _ = add(Server, [1]),
+        sql(Config, "SELECT key FROM holt_store" ?SIGNATURES) =/= []
+    end),
+    ?assertEqual({error, {unconnected_nodes, 1}}, migrate_all(Task)),
+    ?assertEqual(#{1 => 20}, call(Task, holt_entity, versions, [?E])).
 
 %% The node that leaves stores no farewell, like one of release 0.7.0.  The new one never meets it.
 lost_signer_stops_migrate_all(Config) ->
