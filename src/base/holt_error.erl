@@ -338,6 +338,7 @@ index(Role, Roles) ->
 kind(holt_crdt) -> "map";
 kind(holt_group) -> "group scope";
 kind(holt_supervisor) -> "supervisor";
+kind(holt_test) -> "supervisor";
 kind(holt_names) -> "instance";
 kind(holt_entity) -> "entity type";
 kind(holt_ring) -> "ring";

@@ -81,7 +81,10 @@ defmodule Holt.StopByNameTest do
 
     # Here the tuple may be the id of a child that has ended.
     assert Holt.Supervisor.terminate_child(Lab.Unique, via(1)) == {:error, :not_found}
-    assert_raise ArgumentError, ~r/1st argument.*Typo/s, fn -> Test.terminate_children(Typo) end
+
+    assert_raise ArgumentError, ~r/1st argument: no supervisor named.*Typo/s, fn ->
+      Test.terminate_children(Typo)
+    end
   end
 
   defp via(key), do: {:via, Holt.Registry, {Lab.Names, key}}
