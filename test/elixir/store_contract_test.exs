@@ -186,10 +186,11 @@ defmodule Holt.StoreContractTest do
       test "a change that is yet to arrive is never called refused", %{db: db} do
         :ok = call(1, {:add, :tea})
         sql(db, "CREATE SEQUENCE attempts OWNED BY holt_store.data")
-        check = "CASE WHEN lease_until IS NULL THEN nextval('attempts') > 1 END"
+        check = "position('slow' IN data) = 0 OR nextval('attempts') > 1000"
         sql(db, "ALTER TABLE holt_store ADD CHECK (#{check}) NOT VALID")
         PostgresProxy.plan("slow item", [:hold])
         assert {:failed, {:outcome_unknown, _}} = call(1, {:add, "slow item"})
+        sql(db, "SELECT setval('attempts', 1000)")
         assert PostgresProxy.deliver_held() == 1
         assert call(1, :items) == [:tea, "slow item"]
       end
