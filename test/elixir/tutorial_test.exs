@@ -185,7 +185,7 @@ defmodule Holt.TutorialTest do
 
   # A block's first line is a comment with a path and, for a part of a file, the place in it.
   defp blocks do
-    clone = ~s(git: "file:///path/to/holt", branch: "main")
+    clone = ~s(git: "file:///path/to/holt", ref: "COMMIT")
     page = String.replace(Holt.Manual.read("docs/guides/tutorial.md"), clone, ~s(path: "../.."))
 
     for [_, first, code] <- Regex.scan(~r/^```\w+\n([^\n]*)\n(.*?)^```$/ms, page) do
