@@ -76,7 +76,7 @@ cast_leaves_only_after_the_save(Config) ->
     [#{}, #{}] = [call(Id, get) || Id <- [a, b]],
     hold(),
     Call = async(a, pay([b], {add, n})),
-    held() ! {answer, {error, [{code, <<"23514">>}]}},
+    held() ! {answer, {error, [{code, <<"42501">>}]}},
     ?assertMatch([{failed, {store_error, _}}], results([Call])),
     ok = holt_ct_postgres:fault(none),
     ?assertEqual(#{}, call(b, get)),

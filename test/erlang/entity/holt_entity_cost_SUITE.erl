@@ -83,8 +83,8 @@ bad_rows_fail_only_their_type(Config) ->
     Types = length(?TYPES) - 1,
     {Count, Refused} = together(save, Add, [A, B | Healthy]),
     ?assertMatch([{failed, {store_error, _}}, {failed, {store_error, _}} | _], Refused),
-    %% The shared statement, one for each type, and the halves of the first.
-    ?assertEqual({1 + Types + 2, [2]}, {Count, lists:usort(lists:nthtail(2, Refused))}),
+    %% The shared statement, one for each type, the halves of the first, and one trial for both.
+    ?assertEqual({1 + Types + 2 + 1, [2]}, {Count, lists:usort(lists:nthtail(2, Refused))}),
     {Again, Raised} = together(save, Add, [C, D | Healthy]),
     ?assertMatch([{failed, {outcome_unknown, _}}, {failed, {outcome_unknown, _}} | _], Raised),
     ?assertEqual({1 + Types, [3]}, {Again, lists:usort(lists:nthtail(2, Raised))}),

@@ -101,7 +101,8 @@ writes_that_fail_beside_good_checks(Config) ->
 
 rejected_row_keeps_its_line(Config) ->
     [A] = start(1, with_database(Config, holt_store)),
-    refuse_writes("check_violation", Config, fun() -> fail_to_save(A, 7) end),
+    OneRow = ["NEW.key = decode('", binary:encode_hex(holt_entity_key:encode(7)), "', 'hex')"],
+    refuse_writes("check_violation", OneRow, Config, fun() -> fail_to_save(A, 7) end),
     await(fun() -> lines(A, "holt_ct_entity 7 stops and keeps") =/= [] end),
     ?assertEqual([1, 1], gauges(store_up, A)).
 
@@ -122,12 +123,15 @@ start_leased(Node, Options) ->
     {ok, _} = call(Node, supervisor, start_child, [kernel_safe_sup, Spec]).
 
 refuse_writes(Error, Config, Fun) ->
+    refuse_writes(Error, "NEW.kind NOT LIKE '$holt%'", Config, Fun).
+
+refuse_writes(Error, Condition, Config, Fun) ->
     Sql = fun(Text) -> holt_store_check_SUITE:sql(Config, Text) end,
     Body = ["'BEGIN RAISE ", Error, "; END'"],
     Sql(["CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS ", Body]),
     Sql([
         "CREATE TRIGGER refuse BEFORE INSERT ON holt_store FOR EACH ROW",
-        " WHEN (NEW.kind NOT LIKE '$holt%') EXECUTE FUNCTION refuse()"
+        [" WHEN (", Condition, ") EXECUTE FUNCTION refuse()"]
     ]),
     try
         Fun()
