@@ -21,7 +21,7 @@
 -behaviour(holt_store).
 
 -export([init/2, child_specs/1, acquire/3, save/5, renew/4, delete/3, due/4, release/1]).
--export([list/3, peek/2, rows/3, classify/2, start_link/1]).
+-export([list/3, peek/2, rows/3, classify/2, holt_features/1, start_link/1]).
 
 %% An entry is `Key => {Token, Due, Data}'.  Each save issues a new token, so a copy is fenced as
 %% soon as another copy's write has reached its node.
@@ -33,6 +33,7 @@
     supervisor := atom(),
     timeout := integer(),
     options := map(),
+    is_sandbox => true,
     %% The process of the entity for which an operation runs.
     copy => pid()
 }.
@@ -62,6 +63,19 @@ init(_Options, #{name := Type, timeout := Ms, members := Given}) ->
         timeout => Ms,
         options => Options
     }}.
+
+%% @private
+-spec holt_features(handle()) -> holt_store_features:features().
+holt_features(#{name := Name}) ->
+    #{
+        store => ?MODULE,
+        description => map,
+        row_bytes_max => 16000000,
+        replica => Name,
+        scan => fun ?MODULE:rows/3,
+        is_complete => fun holt_store_map_peers:is_complete/1,
+        await_late_writes => fun holt_store_map_copies:await_findable/2
+    }.
 
 -spec state_name(atom()) -> atom().
 state_name(Type) ->

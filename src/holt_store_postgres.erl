@@ -40,7 +40,7 @@
 -export([schema/0, schema/1, index/1, index/2]).
 -export([init/2, acquire/3, save/5, renew/4, delete/3, due/4, batch/3, classify/2]).
 -export([put_probe/2, find_probe/2, delete_probe/2]).
--export([list/3, peek/2, save/6, select/2, reindex/2]).
+-export([list/3, peek/2, save/6, select/2, reindex/2, holt_features/1]).
 
 -type handle() :: holt_postgres_query:handle().
 
@@ -148,6 +148,33 @@ init(Options, #{kind := Kind}) ->
                 sql => holt_postgres_sql:statements(Quoted)
             }}
     end.
+
+%% @private
+-spec holt_features(handle()) -> holt_store_features:features().
+holt_features(#{table := Table, resends := Resends}) ->
+    Flags = [atomic, clear_errors, costly_due, trial, select_keys, select_forms, select_tokens],
+    (maps:from_keys(Flags, true))#{
+        store => ?MODULE,
+        description => {postgres, Table},
+        table => Table,
+        row_bytes_max => 16000000,
+        check => fun holt_postgres_check:run/2,
+        survey => fun holt_postgres_probe:survey/1,
+        check_policy => fun holt_postgres_policy:check/1,
+        claim => fun holt_postgres_lease:renew/2,
+        shared_due => fun holt_postgres_due:find/4,
+        shared_batch => fun holt_postgres_batch:run_signed/4,
+        batch_group => Resends,
+        count => fun holt_postgres_select:count/2,
+        count_range => fun holt_postgres_select:count_range/2,
+        sign => fun holt_postgres_signer:cover/1,
+        offer_signature => fun holt_postgres_signer:offer/3,
+        write_signatures => fun holt_postgres_signer:write/2,
+        has_signed => fun holt_postgres_signer:has_signed/1,
+        signatures => fun holt_postgres_witness:last/1,
+        signers => fun holt_postgres_witness:signers/1,
+        doubt_tokens => fun holt_postgres_witness:doubt/1
+    }.
 
 %% These drivers have no pool and do not reconnect.  With epgsql, two callers on one connection can
 %% even run each other's statement.

@@ -28,7 +28,7 @@
     %% Returns the version of the code that is loaded now.
     version_fun := fun(() -> term()) | none,
     kind := holt_entity_outbox:kind(),
-    is_postgres := boolean(),
+    features := holt_store_features:features(),
     row_bytes_max := pos_integer(),
     store_ms := pos_integer(),
     max_active := pos_integer() | infinity,
@@ -119,7 +119,7 @@ parse(Module, Options) ->
             context := ok(holt_entity_carrier:parse(map_get(context, Own))),
             incarnation => erlang:phash2({node(), os:system_time()}, 1 bsl 32),
             kind => Kind,
-            is_postgres => holt_entity_store:is_postgres(Store),
+            features => holt_entity_store:features(Store),
             row_bytes_max => holt_entity_store:row_bytes_max(Bytes, Store),
             counters => holt_entity_metrics:new(),
             store := holt_entity_store:for_entities(

@@ -5,7 +5,7 @@
 %% A row whose entity has a process is written by that process ({@link holt_entity_rewrite}).  Any
 %% other write would either fence it, or let it write the old version back with its casts.
 %%
-%% In PostgreSQL the other rows are saved directly, with the tokens that were read.  An entity takes
+%% In a database the other rows are saved directly, with the tokens that were read.  An entity takes
 %% its name before its token, and the names are looked up after the read.  So an entity that the
 %% lookup misses either replaces the token, which fails the save, or loads the new row.  A copy
 %% beyond a netsplit is fenced.
@@ -40,7 +40,7 @@ run(#{supervisor := Sup} = Config) ->
     ok = holt_orders:await_ready(Sup),
     Read =
         case Config of
-            #{is_postgres := true, sandbox := false} -> tokens;
+            #{features := #{select_tokens := _}, sandbox := false} -> tokens;
             #{} -> data
         end,
     try
@@ -103,11 +103,15 @@ convert(#{version := Version} = Config, Id, Stored, Read) ->
 -spec save_signed(config(), [#change{}]) -> Unsaved :: [#change{}].
 save_signed(_Config, []) ->
     [];
-save_signed(#{store := Store} = Config, Changes) ->
-    _ = holt_entity_store:sign(Store),
+save_signed(Config, Changes) ->
+    _ = sign(Config),
     Unsaved = lists:flatmap(fun(Batch) -> save(Config, Batch) end, batches(Changes, 0, [])),
-    _ = holt_entity_store:sign(Store),
+    _ = sign(Config),
     Unsaved.
+
+-spec sign(config()) -> ok | {error, term()}.
+sign(#{features := #{sign := _}, store := Store}) -> holt_entity_store:use(Store, sign, []);
+sign(_WithoutSignatures) -> ok.
 
 -spec batches([#change{}], Bytes :: non_neg_integer(), Batch :: [#change{}]) -> [[#change{}, ...]].
 batches([], _Bytes, Batch) ->
@@ -161,7 +165,7 @@ ask_all(#{name := Type, store := Store, store_ms := StoreMs} = Config, Changes) 
 %% say whether they concern one row or all, so the health check decides.
 -spec end_if_store_fails(Why :: term(), holt_entity_store:store()) -> ok.
 end_if_store_fails({store_error, Reason} = Why, Store) ->
-    case holt_postgres_error:denies_writes(Reason) of
+    case holt_store_error:denies_writes(Reason) of
         true -> throw({?MODULE, {exit, Why}});
         false -> end_if_store_fails(unexplained, Store)
     end;

@@ -49,18 +49,18 @@ items(Config, #{read := data}, Entries) ->
 
 %% @doc Returns the number of ids that {@link list/2} has for a query.
 -spec count(config(), holt_entity_query:request()) -> holt_target:result().
-count(#{is_postgres := IsPostgres, sandbox := IsSandbox} = Config, #{query := Given}) ->
+count(#{features := Features, sandbox := IsSandbox} = Config, #{query := Given}) ->
     Query = Given#{limit := ?COUNT_PAGE},
     case needs_scan(Config, Query) of
         true -> {ok, holt_entity_scan:count(Config, Query)};
-        false when IsPostgres, not IsSandbox -> {ok, count_in_sql(Config, Query)};
+        false when is_map_key(count, Features), not IsSandbox -> {ok, count_in_sql(Config, Query)};
         false -> {ok, holt_entity_scan:fold_selected(Config, Query, fun add/2, 0)}
     end.
 
 -spec count_in_sql(config(), holt_store:query()) -> non_neg_integer().
 count_in_sql(#{store := Store} = Config, Given) ->
     Query = Given#{expired_ms => holt_entity_pages:expired_ms(Config)},
-    case holt_entity_pages:answer(holt_entity_store:count(Store, Query)) of
+    case holt_entity_pages:answer(holt_entity_store:use_repeatedly(Store, count, [Query])) of
         doubtful -> count_ranges(Config, Query, 0);
         Count -> Count
     end.
@@ -68,7 +68,8 @@ count_in_sql(#{store := Store} = Config, Given) ->
 %% A save can make a row doubtful or certain, so one statement has both kinds for a range of keys.
 -spec count_ranges(config(), holt_store:query(), Earlier :: non_neg_integer()) -> non_neg_integer().
 count_ranges(#{store := Store} = Config, Query, Earlier) ->
-    {Certain, Doubtful} = holt_entity_pages:answer(holt_entity_store:count_range(Store, Query)),
+    Result = holt_entity_store:use_repeatedly(Store, count_range, [Query]),
+    {Certain, Doubtful} = holt_entity_pages:answer(Result),
     WithState = [Key || {Key, Data} <- Doubtful, holt_entity_pages:decode(Config, Data) =/= none],
     Count = Earlier + Certain + length(WithState),
     case length(Doubtful) < ?COUNT_PAGE of

@@ -48,7 +48,9 @@ count(Config, Query) ->
 %% @doc Folds over the entries that the store selects.  A custom store may ignore `forms', and
 %% returns no fields, so the states show which of its matches are no dates or times.
 -spec fold_selected(config(), holt_store:query(), holt_entity_pages:step(Acc), Acc) -> Acc.
-fold_selected(#{is_postgres := false} = Config, #{forms := [_ | _]} = Query, Step, Acc) ->
+fold_selected(#{features := Features} = Config, #{forms := [_ | _]} = Query, Step, Acc) when
+    not is_map_key(select_forms, Features)
+->
     Tests = form_tests(Query),
     Checked = fun(Page, Earlier) ->
         Step([Entry || Entry <- Page, may_pass(Tests, Entry, Config)], Earlier)

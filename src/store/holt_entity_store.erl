@@ -3,7 +3,7 @@
 %% @doc Calls a {@link holt_store}.  A store that raises, hangs or returns nonsense yields an error,
 %% which no caller can take for a missing row.
 %%
-%% The PostgreSQL store wraps three kinds of reason, and users see only what is inside:
+%% holt's own stores wrap three kinds of reason, and users see only what is inside:
 %%
 %% ```
 %%   {holt_disconnected, Reason}      the connection was lost; the operation may be repeated
@@ -13,13 +13,12 @@
 -module(holt_entity_store).
 
 -export([open/2, for_entities/3, with_owner/2, for_copy/2, child_specs/1, replica_specs/1]).
--export([load/1, queued/3, row_bytes_max/2, offers/2, is_postgres/1, may_be_of_row/2]).
+-export([load/1, queued/3, row_bytes_max/2, offers/2, may_be_of_row/2]).
+-export([features/1, handle/1, has/2, use/3, use_repeatedly/3, use_locally/4]).
 -export([map/1, is_complete/1]).
 -export([call/3, call_repeatedly/3, check/3, claim/1, await_late_writes/2, release/1]).
--export([offers_index/1, select/2, count/2, count_range/2, index/3]).
+-export([offers_index/1, select/2, index/3, doubt_tokens/1]).
 -export([survey/1, check_policy/1, describe/1, explain/1]).
--export([offer_signature/3, signatures/1, sign/1, doubt_tokens/1]).
--export([signers/1, has_signed/1, write_signatures/2]).
 %% For the processes that the types of a store share
 -export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/2]).
 -export([checker/1, trial_row/1]).
@@ -28,12 +27,7 @@
 
 -include("core/holt_writer.hrl").
 
--define(IS_POSTGRES(Module),
-    (Module =:= holt_store_postgres orelse Module =:= 'Elixir.Holt.Store.Postgres')
-).
--define(IS_MAP(Module), (Module =:= holt_store_map orelse Module =:= 'Elixir.Holt.Store.Map')).
--define(IS_OWN(Module), (?IS_MAP(Module) orelse ?IS_POSTGRES(Module))).
-
+-define(HAS(Feature, Store), is_map_key(Feature, Store#store.features)).
 -define(BACKOFF, {1, 2, 200}).
 
 -record(store, {
@@ -54,13 +48,14 @@
     signer :: atom(),
     is_batching :: boolean(),
     concurrency = 1 :: pos_integer(),
-    trial_row :: trial_row() | undefined
+    trial_row :: trial_row() | undefined,
+    features :: holt_store_features:features()
 }).
 
 -opaque store() :: #store{}.
 -type id() :: reference() | {reference(), Owner :: pid()}.
 -type trial_row() :: fun((UnixMs :: integer()) -> {binary(), holt_store:due()}).
--type table() :: {Monitor :: atom(), Ms :: pos_integer(), Resends :: boolean()}.
+-type table() :: {Monitor :: atom(), Ms :: pos_integer(), BatchGroup :: term()}.
 %% The arguments of the store's callback, after the handle.
 -type call() :: {store(), Arguments :: [term(), ...]}.
 -type success() :: ok | {ok, term()} | {ok, holt_store:token(), binary() | none}.
@@ -71,7 +66,7 @@
     | {ok, holt_store:token(), Bytes :: non_neg_integer()}
     | failure()
     | {in_doubt, holt_store:token(), failure()}.
-%% `due' returns a page for each search.  Only PostgreSQL takes several, which share a table.
+%% `due' returns a page for each search.  Several need the feature `shared_due'.
 -type read() ::
     {due, [{store(), After :: holt_store:alarm()}, ...], NowMs :: integer(), Max :: pos_integer()}
     | {list, After :: holt_store:key(), Max :: pos_integer()}.
@@ -89,18 +84,22 @@ open({Module, Given} = Store, Context) when is_atom(Module) ->
 open(Other, _Context) ->
     not_a_store(Other).
 
+%% By default each type counts as a table, since a store may take the id of a check for only some.
 -spec init(module(), map(), holt_store:context()) -> {ok, store()} | {error, holt_options:cause()}.
-init(Module, Options, #{timeout := Ms} = Context) ->
+init(Module, Options, #{timeout := Ms, kind := Kind} = Context) ->
     case Module:init(Options, Context) of
         {ok, Handle} ->
-            Table = {pool(Options), table(Module, Handle, Context)},
+            Features = holt_store_features:of_store(Module, Handle),
+            Pool = maps:get(pool, Features, pool(Options)),
+            Table = {Pool, maps:get(table, Features, Kind)},
             {ok, #store{
                 id = make_ref(),
-                kind = map_get(kind, Context),
+                kind = Kind,
                 module = Module,
                 handle = Handle,
+                features = Features,
                 ms = Ms,
-                writer = name(Module, ".writer.", pool(Options)),
+                writer = name(Module, ".writer.", Pool),
                 poller = name(Module, ".poller.", Table),
                 monitor = name(Module, ".monitor.", Table),
                 leases = name(Module, ".leases.", Table),
@@ -116,12 +115,6 @@ init(Module, Options, #{timeout := Ms} = Context) ->
 -spec pool(Options :: map()) -> map().
 pool(Options) ->
     maps:without([table, resends], Options).
-
-%% Other stores can search only one type at a time, and may take the id of a check for only some.
-%% So each type counts as a table.
--spec table(module(), holt_store:handle(), holt_store:context()) -> binary().
-table(Module, #{table := Table}, _Context) when ?IS_POSTGRES(Module) -> Table;
-table(_Module, _Handle, #{kind := Kind}) -> Kind.
 
 %% Two tables must never share a poller, so the hash is too long for a collision.
 -spec name(module(), Role :: string(), Shared :: term()) -> atom().
@@ -139,16 +132,14 @@ for_entities(Concurrency, TrialRow, Store) ->
 
 %% @doc Returns the store as the entities of one test use it.  Two tests share no statement.
 -spec with_owner(pid() | none, store()) -> store().
-with_owner(Owner, #store{module = Module, handle = Handle} = Store) when
-    ?IS_POSTGRES(Module), is_pid(Owner)
-->
+with_owner(Owner, #store{handle = Handle} = Store) when ?HAS(store, Store), is_pid(Owner) ->
     Store#store{owner = Owner, handle = Handle#{is_sandbox => true}};
 with_owner(Owner, Store) ->
     Store#store{owner = Owner}.
 
 %% @doc Returns the store as the calling entity uses it.
 -spec for_copy(holt_signature:standing() | none, store()) -> store().
-for_copy(none, #store{module = Module, handle = Handle} = Store) when ?IS_MAP(Module) ->
+for_copy(none, #store{handle = Handle} = Store) when ?HAS(replica, Store) ->
     Store#store{handle = Handle#{copy => self()}};
 for_copy(none, Store) ->
     Store;
@@ -174,8 +165,7 @@ queued(Works, Classes, Store) ->
 %% @doc Returns the size of the largest row that the store takes.  A user's store has been promised
 %% the type's limit, as `bytes_max' in its context.
 -spec row_bytes_max(Promised :: pos_integer(), store()) -> pos_integer().
-row_bytes_max(_Promised, #store{module = Module}) when ?IS_OWN(Module) -> 16000000;
-row_bytes_max(Promised, _Store) -> Promised.
+row_bytes_max(Promised, Store) -> maps:get(row_bytes_max, features(Store), Promised).
 
 %% @doc Returns `ok' if the store has the optional callbacks that read its rows.
 -spec offers([{atom(), arity()}], store()) -> ok | {invalid, holt_error:cause()}.
@@ -186,39 +176,36 @@ offers(Callbacks, #store{module = Module}) ->
         [{Name, Arity} | _] -> {invalid, {no_store_callback, Module, Name, Arity}}
     end.
 
-%% @doc Returns `ok' if a type with an index can use the store.  The map is scanned.
+%% @doc Returns `ok' if a type with an index can use the store.
 -spec offers_index(store()) -> ok | {invalid, holt_error:cause()}.
-offers_index(#store{module = Module}) when ?IS_MAP(Module) -> ok;
+offers_index(Store) when ?HAS(scan, Store) -> ok;
 offers_index(Store) -> offers([{save, 6}, {select, 2}, {reindex, 2}, {list, 3}, {peek, 2}], Store).
 
 %% @doc Returns what the status shows of a store.  Its options may hold a password.
 -spec describe(store()) -> holt_cluster:store().
-describe(#store{module = Module}) when ?IS_MAP(Module) ->
-    map;
-describe(#store{module = Module, handle = #{table := Table}}) when ?IS_POSTGRES(Module) ->
-    {postgres, Table};
-describe(#store{module = Module}) ->
-    {custom, Module}.
+describe(#store{module = Module, features = Features}) ->
+    maps:get(description, Features, {custom, Module}).
 
--spec is_postgres(store()) -> boolean().
-is_postgres(#store{module = Module}) ->
-    ?IS_POSTGRES(Module).
+-spec features(store()) -> holt_store_features:features().
+features(#store{features = Features}) -> Features.
+
+-spec has(Feature :: atom(), store()) -> boolean().
+has(Feature, Store) -> ?HAS(Feature, Store).
+
+-spec handle(store()) -> holt_store:handle().
+handle(#store{handle = Handle}) -> Handle.
 
 %% @doc Returns the instance that holds the states, if the store is the replicated map.
 -spec map(store()) -> atom() | none.
-map(#store{module = Module, handle = #{name := Map}}) when ?IS_MAP(Module) -> Map;
-map(_Store) -> none.
+map(Store) -> maps:get(replica, features(Store), none).
 
 %% @doc Returns false while this node's map has yet to receive the states of its peers.
 -spec is_complete(store()) -> boolean().
-is_complete(#store{module = Module, handle = Handle}) when ?IS_MAP(Module) ->
-    holt_store_map_peers:is_complete(Handle);
-is_complete(_Store) ->
-    true.
+is_complete(Store) -> use_locally(Store, is_complete, [], true).
 
 %% @doc Returns whether a custom store has refused a write without saying if the row is the cause.
 -spec may_be_of_row(Reason :: term(), store()) -> boolean().
-may_be_of_row(_Reason, #store{module = Module}) when ?IS_POSTGRES(Module) ->
+may_be_of_row(_Reason, Store) when ?HAS(clear_errors, Store) ->
     false;
 may_be_of_row(Reason, Store) ->
     holt_store_error:is_unexplained(classified({error, Reason}, Store)).
@@ -247,8 +234,8 @@ call(#store{ms = Ms} = Store, Function, Arguments) ->
     ok | readable | {error, term()}.
 check(#store{ms = Ms} = Store, Question, MaxMs) when MaxMs < Ms ->
     check(Store#store{ms = MaxMs}, Question, MaxMs);
-check(#store{module = Module} = Store, Question, _MaxMs) when ?IS_POSTGRES(Module) ->
-    call_helper(holt_postgres_check, run, [Question], Store);
+check(Store, Question, _MaxMs) when ?HAS(check, Store) ->
+    use(Store, check, [Question]);
 check(Store, read, _MaxMs) ->
     with_success(readable, call(Store, due, [0, {-1, <<>>}, 1]));
 check(Store, usual, _MaxMs) ->
@@ -286,38 +273,42 @@ acquire_check_id(#store{module = Module, handle = Handle} = Store) ->
         _:Raised -> {rejected, Raised}
     end.
 
-%% Many stores pass on the errors of PostgreSQL.
 -spec is_of_any_id(Reason :: term()) -> boolean().
 is_of_any_id(Reason) ->
-    Reason =:= timeout orelse holt_postgres_error:denies_writes(Reason).
+    Reason =:= timeout orelse holt_store_error:denies_writes(Reason).
 
-%% @doc Returns what PostgreSQL's catalog says about the table.
--spec survey(store()) -> {ok, holt_postgres_probe:survey()} | {error, term()}.
-survey(#store{module = Module} = Store) when ?IS_POSTGRES(Module) ->
-    call_helper(holt_postgres_probe, survey, [], Store);
-survey(_Store) ->
-    {ok, #{}}.
+%% @doc Returns what the store's catalog says about the table.
+-spec survey(store()) -> {ok, holt_store_features:survey()} | {error, term()}.
+survey(Store) when ?HAS(survey, Store) -> use(Store, survey, []);
+survey(_Store) -> {ok, #{}}.
 
-%% @doc Runs {@link holt_postgres_policy:check/1}.
 -spec check_policy(store()) -> ok | {error, term()}.
-check_policy(#store{module = Module} = Store) when ?IS_POSTGRES(Module) ->
-    call_helper(holt_postgres_policy, check, [], Store).
+check_policy(Store) -> use(Store, check_policy, []).
 
 %% @doc Sends claims for the leases of one table, at once and only once.  Returns for each whether
 %% it was granted.
--spec claim([{store(), holt_postgres_lease:claim()}, ...]) -> {ok, [boolean()]} | {error, term()}.
+-spec claim([{store(), holt_store_features:claim()}, ...]) -> {ok, [boolean()]} | {error, term()}.
 claim(Claims) ->
     OfHandles = [{Handle, Claim} || {#store{handle = Handle}, Claim} <- Claims],
-    Patient = most_patient([Store || {Store, _Claim} <- Claims]),
-    call_helper(holt_postgres_lease, renew, [OfHandles], Patient).
+    use(most_patient([Store || {Store, _Claim} <- Claims]), claim, [OfHandles]).
 
--spec call_helper(module(), atom(), [term()], store()) -> success() | {error, term()}.
-call_helper(Module, Function, Arguments, #store{ms = Ms} = Store) ->
-    unclassified(within(helper(Module, Function, Arguments, Store), Ms)).
+%% @doc Like {@link call/3}, for a function among the store's features.
+-spec use(store(), Feature :: atom(), [term()]) -> success() | {error, term()}.
+use(#store{ms = Ms} = Store, Feature, Arguments) ->
+    unclassified(within(fun() -> run_feature(Store, Feature, Arguments) end, Ms)).
 
--spec helper(module(), atom(), [term()], store()) -> fun(() -> result()).
-helper(Module, Function, Arguments, Store) ->
-    fun() -> classified(invoke(Store#store{module = Module}, Function, Arguments), Store) end.
+-spec use_repeatedly(store(), Feature :: atom(), [term()]) -> success() | {error, term()}.
+use_repeatedly(#store{ms = Ms} = Store, Feature, Arguments) ->
+    Run = fun() -> run_feature(Store, Feature, Arguments) end,
+    repeat(fun(Left) -> within(Run, Left) end, holt_deadline:new(Ms), 0).
+
+%% @doc Runs a feature that sends no statement, in the calling process.
+-spec use_locally(store(), Feature :: atom(), [term()], Default :: term()) -> term().
+use_locally(#store{handle = Handle, features = Features}, Feature, Arguments, Default) ->
+    case Features of
+        #{Feature := Function} -> apply(Function, [Handle | Arguments]);
+        #{} -> Default
+    end.
 
 %% @doc Like {@link call/3}, but repeats the operation within that limit after a transient error.
 -spec call_repeatedly(store(), atom(), [term()]) -> success() | {error, term()}.
@@ -330,9 +321,9 @@ call_repeatedly(#store{ms = Ms} = Store, Function, Arguments) ->
 select(#store{module = Module} = Store, #{'after' := After, limit := Max} = Query) ->
     Arguments = [key_of(After), Max],
     case {Query, erlang:function_exported(Module, select, 2)} of
-        {#{read := data}, _} when ?IS_MAP(Module) ->
-            call_helper_repeatedly(holt_store_map, rows, Arguments, Store);
-        {#{read := keys, where := [], order_by := none}, _} when not ?IS_POSTGRES(Module) ->
+        {#{read := data}, _} when ?HAS(scan, Store) ->
+            use_repeatedly(Store, scan, Arguments);
+        {#{read := keys, where := [], order_by := none}, _} when not ?HAS(select_keys, Store) ->
             as_rows(call_repeatedly(Store, list, Arguments));
         {#{where := [], order_by := none}, false} ->
             as_rows(call_repeatedly(Store, list, Arguments));
@@ -347,21 +338,6 @@ key_of({_Rank, Key}) -> Key.
 -spec as_rows(success() | {error, term()}) -> {ok, [holt_store:row()]} | {error, term()}.
 as_rows({ok, Keys}) -> {ok, [#{key => Key, due => Due, rank => <<>>} || {Key, Due} <- Keys]};
 as_rows({error, Reason}) -> {error, Reason}.
-
-%% @doc Runs {@link holt_postgres_select:count/2}.
--spec count(store(), holt_store:query()) -> success() | {error, term()}.
-count(#store{module = Module} = Store, Query) when ?IS_POSTGRES(Module) ->
-    call_helper_repeatedly(holt_postgres_select, count, [Query], Store).
-
-%% @doc Runs {@link holt_postgres_select:count_range/2}.
--spec count_range(store(), holt_store:query()) -> success() | {error, term()}.
-count_range(#store{module = Module} = Store, Query) when ?IS_POSTGRES(Module) ->
-    call_helper_repeatedly(holt_postgres_select, count_range, [Query], Store).
-
--spec call_helper_repeatedly(module(), atom(), [term()], store()) -> success() | {error, term()}.
-call_helper_repeatedly(Module, Function, Arguments, #store{ms = Ms} = Store) ->
-    Run = helper(Module, Function, Arguments, Store),
-    repeat(fun(Left) -> within(Run, Left) end, holt_deadline:new(Ms), 0).
 
 -spec repeat(fun((timeout()) -> result()), holt_deadline:deadline(), non_neg_integer()) ->
     success() | {error, term()}.
@@ -398,13 +374,11 @@ unclassified(Success) -> Success.
 %% such a write.  The map cannot: it would arrive later, and undo the successor's delete.  So the
 %% entity keeps its name until a second node has the write, or no other node is left.
 -spec await_late_writes(store(), timeout()) -> ok | {error, timeout}.
-await_late_writes(#store{module = Module, handle = Handle}, Ms) when ?IS_MAP(Module) ->
-    holt_store_map_copies:await_findable(Handle, holt_deadline:timeout_ms(Ms));
-await_late_writes(_Store, _Ms) ->
-    ok.
+await_late_writes(Store, Ms) ->
+    use_locally(Store, await_late_writes, [holt_deadline:timeout_ms(Ms)], ok).
 
 -spec release(store()) -> ok.
-release(#store{module = Module}) when ?IS_MAP(Module) ->
+release(Store) when ?HAS(await_late_writes, Store) ->
     ok;
 release(#store{module = Module} = Store) ->
     _ = erlang:function_exported(Module, release, 1) andalso call(Store, release, []),
@@ -412,6 +386,8 @@ release(#store{module = Module} = Store) ->
 
 %% @doc Describes a store's error for the log.
 -spec explain(term()) -> unicode:chardata().
+explain({_Tag, #{explanation := Text}}) when is_binary(Text) ->
+    Text;
 explain({missing_table, Table}) ->
     Fix = holt_syntax:hint(
         "run the SQL of holt_store_postgres:schema/1",
@@ -487,41 +463,9 @@ explain(#{'__exception__' := true, '__struct__' := Error, message := Text}) when
 explain(Reason) ->
     holt_error:show(Reason, 20).
 
-%%--------------------------------------------------------------------
-%% Signatures, which only PostgreSQL has
-
-%% @doc Runs {@link holt_postgres_signer:offer/3}.
--spec offer_signature(store(), Type :: module(), holt_signature:signature() | none) -> ok.
-offer_signature(#store{handle = Handle}, Type, Signature) ->
-    holt_postgres_signer:offer(Handle, Type, Signature).
-
--spec signatures(store()) -> holt_postgres_witness:look() | none.
-signatures(#store{handle = Handle, kind = Kind}) ->
-    holt_postgres_witness:last(Handle, Kind).
-
-%% @doc Has the copies on all nodes check their tokens, for a write that bypasses the entities.
--spec sign(store()) -> ok | {error, term()}.
-sign(Store) ->
-    call_helper(holt_postgres_signer, cover, [], Store).
-
--spec signers(store()) -> success() | {error, term()}.
-signers(Store) ->
-    call_helper_repeatedly(holt_postgres_witness, signers, [], Store).
-
--spec has_signed(store()) -> boolean().
-has_signed(#store{handle = Handle}) ->
-    holt_postgres_signer:has_signed(Handle).
-
--spec write_signatures(store(), [holt_signature:signature(), ...]) -> success() | {error, term()}.
-write_signatures(Store, Signatures) ->
-    call_helper(holt_postgres_signer, write, [Signatures], Store).
-
 %% @doc Has the copies on this node check their tokens for a while.
 -spec doubt_tokens(store()) -> ok.
-doubt_tokens(#store{module = Module, handle = Handle}) when ?IS_POSTGRES(Module) ->
-    holt_postgres_witness:doubt(Handle);
-doubt_tokens(_Store) ->
-    ok.
+doubt_tokens(Store) -> use_locally(Store, doubt_tokens, [], ok).
 
 %%--------------------------------------------------------------------
 %% For the shared processes
@@ -538,13 +482,10 @@ profile(#store{ms = Ms, is_batching = IsBatching} = Store) ->
         table = shared_table(Store)
     }.
 
-%% The monitor's name stands for the connections and the table.  A user's store is called for one
-%% type at a time, even if it wraps this one.
+%% The monitor's name stands for the connections and the table.
 -spec shared_table(store()) -> table() | none.
-shared_table(#store{module = Module, owner = none, handle = Handle} = Store) when
-    ?IS_POSTGRES(Module)
-->
-    {Store#store.monitor, Store#store.ms, map_get(resends, Handle)};
+shared_table(#store{owner = none, features = #{shared_batch := _} = Features} = Store) ->
+    {Store#store.monitor, Store#store.ms, maps:get(batch_group, Features, none)};
 shared_table(_Store) ->
     none.
 
@@ -583,7 +524,7 @@ most_patient(Stores) ->
 %% its own.
 -spec places(store()) -> {pos_integer(), pos_integer()} | unlimited.
 places(#store{owner = Owner}) when is_pid(Owner) -> unlimited;
-places(#store{module = Module}) when ?IS_MAP(Module) -> unlimited;
+places(Store) when ?HAS(replica, Store) -> unlimited;
 places(#store{is_batching = true, concurrency = Max}) -> {(Max + 1) div 2, Max};
 places(#store{concurrency = Max}) -> {Max, 2 * Max}.
 
@@ -599,9 +540,9 @@ perform(Operation, Calls) ->
     run_all(Operation, Calls).
 
 -spec save_arguments([term(), ...], store()) -> [term(), ...].
-save_arguments([Key, Token, Row, Due], #store{module = Module} = Store) ->
+save_arguments([Key, Token, Row, Due], Store) ->
     Fields = holt_writer_row:index(Row),
-    Index = [index(Key, Fields, Store) || Fields =/= keep, not ?IS_MAP(Module)],
+    Index = [index(Key, Fields, Store) || Fields =/= keep, not ?HAS(scan, Store)],
     [Key, Token, holt_writer_row:to_binary(Row), Due | Index].
 
 %% @doc Returns what the store gets of an entity's id and fields.
@@ -645,25 +586,19 @@ for_each(Failure, Count) ->
     lists:duplicate(Count, Failure).
 
 -spec batch(store(), holt_store:operation(), [call(), ...]) -> Returned :: term().
-batch(#store{module = Module, ms = Ms} = Store, Operation, Calls) when ?IS_POSTGRES(Module) ->
+batch(#store{features = #{shared_batch := Batch}, ms = Ms} = Store, Operation, Calls) ->
     OfKinds = [[{Kind, Key} | Rest] || {#store{kind = Kind}, [Key | Rest]} <- Calls],
-    Takers = [
-        Copy
-     || {#store{copy = {_, _} = Copy}, Arguments} <- Calls,
-        holt_postgres_batch:takes_row(Operation, Arguments)
-    ],
-    Handle = (Store#store.handle)#{signing := {{Store#store.signer, Ms}, Takers}},
-    invoke(Store#store{module = holt_postgres_batch, handle = Handle}, run, [Operation, OfKinds]);
+    Signing = {{Store#store.signer, Ms}, [Copy || {#store{copy = Copy}, _Arguments} <- Calls]},
+    invoke(Store, Batch, [Operation, OfKinds, Signing]);
 batch(Store, Operation, Calls) ->
     invoke(Store, batch, [Operation, [Arguments || {_Store, Arguments} <- Calls]]).
 
 -spec read(store(), read()) -> result().
 read(Store, {list, After, Max}) ->
     run(Store, list, [After, Max]);
-read(#store{module = Module} = Store, {due, Searches, Now, Max}) when ?IS_POSTGRES(Module) ->
+read(Store, {due, Searches, Now, Max}) when ?HAS(shared_due, Store) ->
     OfHandles = [{Handle, After} || {#store{handle = Handle}, After} <- Searches],
-    Result = invoke(Store#store{module = holt_postgres_due}, find, [OfHandles, Now, Max]),
-    classified(Result, Store);
+    run_feature(Store, shared_due, [OfHandles, Now, Max]);
 read(Store, {due, [{_Store, After}], Now, Max}) ->
     case run(Store, due, [Now, After, Max]) of
         {ok, Alarms} -> {ok, [Alarms]};
@@ -674,11 +609,18 @@ read(Store, {due, [{_Store, After}], Now, Max}) ->
 run(Store, Function, Arguments) ->
     classified(checked(Function, invoke(Store, Function, Arguments)), Store).
 
--spec invoke(store(), atom(), [term()]) -> term().
-invoke(#store{module = Module, handle = Handle, owner = Owner}, Function, Arguments) ->
+-spec run_feature(store(), atom(), [term()]) -> result().
+run_feature(#store{features = Features} = Store, Feature, Arguments) ->
+    classified(invoke(Store, map_get(Feature, Features), Arguments), Store).
+
+-spec invoke(store(), atom() | function(), [term()]) -> term().
+invoke(#store{module = Module} = Store, Callback, Arguments) when is_atom(Callback) ->
+    Arity = length(Arguments) + 1,
+    invoke(Store, fun Module:Callback/Arity, Arguments);
+invoke(#store{handle = Handle, owner = Owner}, Function, Arguments) ->
     _ = Owner =:= none orelse put('$callers', [Owner]),
     try
-        apply(Module, Function, [Handle | Arguments])
+        apply(Function, [Handle | Arguments])
     catch
         _:Raised -> {error, Raised}
     end.

@@ -158,7 +158,7 @@ answer(#search{from = From}, Page, _Data) ->
 
 -spec searches_max(#search{}) -> pos_integer().
 searches_max(#search{store = Store}) ->
-    case holt_entity_store:is_postgres(Store) of
+    case holt_entity_store:has(shared_due, Store) of
         true -> ?SEARCHES_MAX;
         false -> 1
     end.

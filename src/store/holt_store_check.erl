@@ -352,7 +352,7 @@ most_patient(Group) ->
     holt_entity_store:most_patient([Store || #subscriber{store = Store} <- Group]).
 
 -spec fitness(Survey, map(), holt_entity_store:store()) -> ok | {failed | unfit, term()} when
-    Survey :: {ok, holt_postgres_probe:survey()} | {error, term()}.
+    Survey :: {ok, holt_store_features:survey()} | {error, term()}.
 fitness({ok, #{version := 1, table := Table}}, #{index := true}, _Store) ->
     {unfit, {table_needs_version_2, Table}};
 fitness({ok, #{has_row_security := true}}, #{store_check := true}, Store) ->

@@ -87,7 +87,7 @@ is_of_store(true, Reason, Store) ->
         error -> false
     end;
 is_of_store(false, _Reason, Store) ->
-    holt_entity_store:is_postgres(Store) orelse fails_checks(Store).
+    holt_entity_store:has(clear_errors, Store) orelse fails_checks(Store).
 
 %% @doc Counts a call of this node that has failed, if the store is the likely cause.
 -spec count_call(store(), Why :: term()) -> ok.

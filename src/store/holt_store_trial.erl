@@ -35,7 +35,7 @@ run([{Store, _} | _] = Refusals) ->
 %% A custom store has been told of only one id of holt's own.
 -spec key(store()) -> holt_store:key().
 key(Store) ->
-    case holt_entity_store:is_postgres(Store) of
+    case holt_entity_store:has(trial, Store) of
         true -> holt_entity_key:of_trial(rand:uniform(?KEYS));
         false -> holt_entity_key:of_check()
     end.

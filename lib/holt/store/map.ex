@@ -51,4 +51,8 @@ defmodule Holt.Store.Map do
 
   @impl true
   defdelegate classify(handle, reason), to: :holt_store_map
+
+  @doc false
+  @spec holt_features(Holt.Store.handle()) :: :holt_store_features.features()
+  def holt_features(handle), do: %{:holt_store_map.holt_features(handle) | store: __MODULE__}
 end

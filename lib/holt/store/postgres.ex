@@ -172,4 +172,8 @@ defmodule Holt.Store.Postgres do
 
   @impl true
   defdelegate classify(handle, reason), to: :holt_store_postgres
+
+  @doc false
+  @spec holt_features(Holt.Store.handle()) :: :holt_store_features.features()
+  def holt_features(handle), do: %{:holt_store_postgres.holt_features(handle) | store: __MODULE__}
 end

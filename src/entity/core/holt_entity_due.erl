@@ -46,8 +46,10 @@ of_state(#{marks := #{changed := ChangedMs}}, Id, Now, Config) when
 ->
     #{expire_ms := Ms} = Config,
     case Config of
-        #{is_postgres := true} -> of_expiry(ChangedMs + Ms, max(1, Ms div ?EXPIRY_STEPS), Id, Now);
-        #{is_postgres := false} -> ChangedMs + Ms
+        #{features := #{costly_due := _}} ->
+            of_expiry(ChangedMs + Ms, max(1, Ms div ?EXPIRY_STEPS), Id, Now);
+        #{} ->
+            ChangedMs + Ms
     end;
 of_state(_Row, _Id, _Now, _Config) ->
     none.

@@ -1,6 +1,6 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Decides which of two unconnected clusters on one PostgreSQL table wakes a type's entities.
+%% @doc Decides which of two unconnected clusters on one table wakes a type's entities.
 %% A console beside a server would otherwise run its alarms, and fence its entities.
 %% {@link holt_entity_lease} carries out the effects.
 %%
@@ -59,12 +59,12 @@ may_claim(Now, {yielding, Until}) -> Now >= Until;
 may_claim(_Now, _Lease) -> true.
 
 %% @doc Returns the claim that takes or renews the lease for this member's cluster.
--spec claim(actors(), PollMs :: pos_integer()) -> holt_postgres_lease:claim().
+-spec claim(actors(), PollMs :: pos_integer()) -> holt_store_features:claim().
 claim({Own, Takers, Known}, PollMs) ->
     {encode([Own | Takers]), encode([Own | Known]), lease_ms(PollMs)}.
 
 %% @doc Returns the claim that leaves the lease to the other members, or ends it if there are none.
--spec release(actors(), PollMs :: pos_integer()) -> holt_postgres_lease:claim().
+-spec release(actors(), PollMs :: pos_integer()) -> holt_store_features:claim().
 release({Own, [], Known}, _PollMs) -> {<<>>, encode([Own | Known]), 0};
 release({Own, Takers, Known}, PollMs) -> {encode(Takers), encode([Own | Known]), lease_ms(PollMs)}.
 

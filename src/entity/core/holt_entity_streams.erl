@@ -201,12 +201,12 @@ repeat(Reply, Request, Machine) ->
     when_safe(holt_entity_effects:waiter(Request, Reply, earlier, Machine), [], Request, Machine).
 
 %% Sends what rests on the row as it was loaded.  An earlier copy's write that has timed out may
-%% have reached only this node's replica of a map, so it is repeated.  PostgreSQL shows only what is
+%% have reached only this node's replica of a map, so it is repeated.  A database shows only what is
 %% committed.
 -spec when_safe([waiter()], [holt_entity_effects:release()], #request{}, #machine{}) -> #machine{}.
 when_safe(Waiters, Releases, Request, #machine{config = Config, state = State} = Machine) ->
     case {Config, holt_entity_state:is_stored(State)} of
-        {#{is_postgres := true}, _} ->
+        {#{features := #{atomic := _}}, _} ->
             holt_entity_effects:answer(Waiters, Releases, Request, Machine);
         {_, true} ->
             save_again(Waiters, Releases, Request, Machine);

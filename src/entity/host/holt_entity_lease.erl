@@ -30,7 +30,7 @@
     callers = [] :: [gen_server:from()],
     is_stopping = false :: boolean(),
     %% The release of a type that has stopped without waiting for it.
-    last_claim = none :: holt_postgres_lease:claim() | none
+    last_claim = none :: holt_store_features:claim() | none
 }).
 
 -record(data, {started :: integer(), types = #{} :: #{module() => #type{}}}).
@@ -38,7 +38,7 @@
 %% @doc Returns whether this node is to wake the entities whose rows it has found due.  Without the
 %% lease it claims that first, since its next claim could come after the next poll.
 -spec may_wake(config()) -> boolean().
-may_wake(#{is_postgres := false}) ->
+may_wake(#{features := Features}) when not is_map_key(claim, Features) ->
     true;
 may_wake(Config) ->
     _ = is_held(Config) orelse claim_now(Config),
@@ -59,7 +59,7 @@ note_due_row(#{host := Table} = Config) ->
 
 %% @doc Begins or ends the claims, if this member has begun or ceased to take entities.
 -spec review(config()) -> ok.
-review(#{is_postgres := true, sandbox := false} = Config) ->
+review(#{features := #{claim := _}, sandbox := false} = Config) ->
     cast({review, Config}, Config);
 review(_Config) ->
     ok.
@@ -238,7 +238,7 @@ send(Planned) ->
     [{Plan, Type, Event} || {{Plan, Type}, Event} <- lists:zip(Sent, Events)] ++
         [{Plan, Type, none} || {Plan, Type} <- Unsent].
 
--spec claim(claim | release, #type{}) -> {holt_entity_store:store(), holt_postgres_lease:claim()}.
+-spec claim(claim | release, #type{}) -> {holt_entity_store:store(), holt_store_features:claim()}.
 claim(claim, #type{config = #{store := Store, supervisor := Sup, poll_ms := PollMs}}) ->
     {Store, holt_entity_leasing:claim(actors(Sup), PollMs)};
 claim(release, #type{config = #{store := Store}, last_claim = Claim}) when Claim =/= none ->
@@ -246,7 +246,7 @@ claim(release, #type{config = #{store := Store}, last_claim = Claim}) when Claim
 claim(release, #type{config = #{store := Store, supervisor := Sup, poll_ms := PollMs}}) ->
     {Store, holt_entity_leasing:release(actors(Sup), PollMs)}.
 
--spec events([{holt_entity_store:store(), holt_postgres_lease:claim()}]) ->
+-spec events([{holt_entity_store:store(), holt_store_features:claim()}]) ->
     [holt_entity_leasing:event()].
 events([]) ->
     [];

@@ -20,10 +20,10 @@
 -type config() :: holt_entity_config:config().
 -type row() :: {{reserved, Id :: term()}, pid()}.
 
-%% @doc Returns the nodes to ask while a gate is set.  PostgreSQL fences a second copy itself, but a
+%% @doc Returns the nodes to ask while a gate is set.  A database fences a second copy itself, but a
 %% custom store may wrap the map.
 -spec rivals(holt_entity_hosting:gate(), config()) -> [node()].
-rivals({open, {Members, _Named, _HasQuorum}}, #{is_postgres := false}) ->
+rivals({open, {Members, _, _}}, #{features := Features}) when not is_map_key(atomic, Features) ->
     Describe = fun({{_, Node}, Actor, _Weight, Said}) ->
         IsByHash = holt_attributes:places_by_hash(Said),
         {Node, #{can_host => holt_actor:can_host(Actor), places_by_hash => IsByHash}}

@@ -31,8 +31,8 @@
 %% @doc Returns the signers of the last minute that have not left gracefully: the nodes of those
 %% that are or were members, and the number of the others.
 -spec find(holt_entity_pages:config()) -> {[node()], Unknown :: non_neg_integer()}.
-find(#{is_postgres := true, sandbox := false, name := Type, store := Store} = Config) ->
-    Signers = holt_entity_pages:answer(holt_entity_store:signers(Store)),
+find(#{features := #{sign := _}, sandbox := false, name := Type, store := Store} = Config) ->
+    Signers = holt_entity_pages:answer(holt_entity_store:use_repeatedly(Store, signers, [])),
     Known = [Its || #{actor := Actor} = Its <- holt_view:all(Type), lists:member(Actor, Signers)],
     Staying = [Its || #{paused := false} = Its <- Known],
     {holt_view:nodes(Staying), length(without_departed(Signers -- actors(Known), Config))};
@@ -57,7 +57,7 @@ departed(Type) ->
 
 %% @doc Remembers the present members.  A lost one is dropped, since the view forgets it some day.
 -spec note_members(config()) -> ok.
-note_members(#{is_postgres := true, sandbox := false, name := Type}) ->
+note_members(#{features := #{sign := _}, sandbox := false, name := Type}) ->
     case holt_nif:info(Type) of
         #{actor := Actor} = View ->
             {Own, Peers} = remembered(Type, View),
@@ -89,11 +89,12 @@ actors(Members) ->
 %% @doc Stores the farewell of a type whose entities have stopped.  When the VM stops, the last type
 %% of a table stores those of all, so that the stop does not take a round trip per type.
 -spec leave(config()) -> ok.
-leave(#{is_postgres := true, sandbox := false, name := Type, store := Store} = Config) ->
+leave(#{features := #{sign := _}, sandbox := false, name := Type, store := Store} = Config) ->
     Key = {?MODULE, farewells, holt_entity_store:monitor(Store)},
     Own = [
         holt_signature:farewell(Actor)
-     || holt_entity_store:has_signed(Store), #{actor := Actor} <- [holt_nif:info(Type)]
+     || holt_entity_store:use_locally(Store, has_signed, [], false),
+        #{actor := Actor} <- [holt_nif:info(Type)]
     ],
     Farewells = Own ++ holt_node_facts:take(Key, []),
     case is_followed(Config) andalso length(Farewells) < ?FAREWELLS_MAX of
@@ -118,7 +119,7 @@ is_followed(#{name := Type, store := Store}) ->
 write([], _Store) ->
     ok;
 write(Farewells, Store) ->
-    {_, Monitor} = spawn_monitor(holt_entity_store, write_signatures, [Store, Farewells]),
+    {_, Monitor} = spawn_monitor(holt_entity_store, use, [Store, write_signatures, [Farewells]]),
     receive
         {'DOWN', Monitor, process, _, _} -> ok
     after ?FAREWELL_MS -> ok

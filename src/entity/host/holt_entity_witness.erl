@@ -21,17 +21,17 @@
 %% A member of release 0.6.0 does not sign, and one that is absent may still write.  So signatures
 %% count only since the gate has opened without such a member.  Any new member shuts it again.
 -spec gate_changes(holt_entity_hosting:gate(), config()) -> signatures().
-gate_changes({open, {Members, _, _}}, #{is_postgres := true, sandbox := false} = Config) ->
+gate_changes({open, {Members, _, _}}, #{features := #{sign := _}, sandbox := false} = Config) ->
     #{name := Type, supervisor := Sup, host := Table, store := Store} = Config,
     {First, _Other} = Signatures = signatures(holt_nif:info(Type), Members, Config),
-    ok = holt_entity_store:offer_signature(Store, Type, First),
+    ok = holt_entity_store:use_locally(Store, offer_signature, [Type, First], ok),
     case lists:any(fun writes_unsigned/1, holt_view:others(Sup)) of
         true -> true = ets:delete(Table, signed_since);
         false -> true = ets:insert(Table, {signed_since, holt_deadline:now_ms() - 1})
     end,
     Signatures;
-gate_changes(_Shut, #{is_postgres := true, name := Type, host := Table, store := Store}) ->
-    ok = holt_entity_store:offer_signature(Store, Type, none),
+gate_changes(_Shut, #{features := #{sign := _}, name := Type, host := Table, store := Store}) ->
+    ok = holt_entity_store:use_locally(Store, offer_signature, [Type, none], ok),
     true = ets:delete(Table, signed_since),
     none;
 gate_changes(_Gate, _OtherStore) ->
@@ -59,7 +59,7 @@ signatures({invalid, _Stopped}, _Members, #{kind := Kind}) ->
 -spec consult(holt_signature:standing(), config()) ->
     {vouched, AfterMs :: integer(), UntilMs :: integer()} | none.
 consult(Standing, #{host := Table, store := Store}) ->
-    case {holt_entity_store:signatures(Store), signed_since(Table)} of
+    case {holt_entity_store:use_locally(Store, signatures, [], none), signed_since(Table)} of
         {{BeganMs, Seen}, [{_, SinceMs}]} ->
             {vouched, holt_signature:doubt_until(Seen, Standing, SinceMs), BeganMs};
         _UnseenOrUnsigned ->

@@ -2,10 +2,12 @@
 %% @private
 %% @doc Judges the errors of a store.  An error carries all that this needs, so a node that does not
 %% run the entity's type comes to the same result.
+%%
+%% Any store may pass on PostgreSQL's errors, so their codes are part of the behaviour.
 -module(holt_store_error).
 
 -export([is_of_row/1, is_unexplained/1, is_rejection/1, original/1, cause/1]).
--export([needs_trial/1, judge_trial/2, has_same_code/2]).
+-export([needs_trial/1, judge_trial/2, has_same_code/2, denies_writes/1]).
 
 -export_type([cause/0]).
 
@@ -14,7 +16,7 @@
 -type cause() :: none | row | lock | refusal | outage.
 
 %% @doc Returns whether an error lies in the data of the row, so that no repeat can succeed.  The
-%% class `rejected' proves only that nothing was stored.  Many stores pass on PostgreSQL's errors.
+%% class `rejected' proves only that nothing was stored.
 -spec is_of_row(Reason :: term()) -> boolean().
 is_of_row({invalid_row, _Detail}) -> true;
 is_of_row({hidden_by_policy, _Table}) -> true;
@@ -48,6 +50,9 @@ judge_trial(Reason, {_Class, Its}) ->
 has_same_code(Reason, Other) ->
     Code = holt_postgres_error:sqlstate(Reason),
     Code =/= none andalso Code =:= holt_postgres_error:sqlstate(Other).
+
+-spec denies_writes(Reason :: term()) -> boolean().
+denies_writes(Reason) -> holt_postgres_error:denies_writes(Reason).
 
 %% @doc Returns whether a refusal does not say if it is of one row or of all.
 -spec is_unexplained(holt_entity_store:result()) -> boolean().

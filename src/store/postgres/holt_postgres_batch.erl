@@ -13,7 +13,7 @@
 %% the writer instead, so that no kind waits for the search among the rows of another.
 -module(holt_postgres_batch).
 
--export([run/3, takes_row/2, reindex/2]).
+-export([run/3, run_signed/4, reindex/2]).
 
 %% The token of a key that has no row.  The sequence starts at 1.
 -define(NO_ROW, 0).
@@ -36,7 +36,14 @@ run(Handle, save, Calls) -> save(Handle, Calls);
 run(Handle, renew, Calls) -> renew(Handle, Calls);
 run(Handle, delete, Calls) -> delete(Handle, Calls).
 
-%% @doc Returns whether a call may take the row of another copy, and so needs a signature.
+%% @doc Like {@link run/3}, with the signatures of the entities that have made the calls.
+-spec run_signed(handle(), holt_store:operation(), [call()], holt_store_features:signing()) ->
+    [ok | token() | acquired()].
+run_signed(Handle, Operation, Calls, {Renewer, Copies}) ->
+    Takers = [Its || {{_, _} = Its, Call} <- lists:zip(Copies, Calls), takes_row(Operation, Call)],
+    run(Handle#{signing := {Renewer, Takers}}, Operation, Calls).
+
+%% Returns whether a call may take the row of another copy, and so needs a signature.
 -spec takes_row(holt_store:operation(), Arguments :: [term(), ...]) -> boolean().
 takes_row(acquire, _Arguments) -> true;
 takes_row(save, [_Key, Token | _]) -> Token =:= ?NO_ROW;

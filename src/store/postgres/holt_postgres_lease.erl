@@ -9,12 +9,9 @@
 
 -export([renew/2]).
 
--export_type([claim/0]).
-
 -define(KIND, <<"$holt_pollers">>).
 
-%% The members to list, and those that this one knows, itself first.
--type claim() :: {Members :: binary(), Known :: binary(), Ms :: non_neg_integer()}.
+-type claim() :: holt_store_features:claim().
 
 %% @doc Returns for each claim whether the lease was free or that of its cluster.
 -spec renew(holt_postgres_query:handle(), [{holt_postgres_query:handle(), claim()}, ...]) ->

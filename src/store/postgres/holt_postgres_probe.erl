@@ -5,15 +5,12 @@
 
 -export([survey/1, put/2, find/2, delete/2]).
 
--export_type([survey/0]).
-
 -define(KIND, <<"$holt_probes">>).
 
 -type handle() :: holt_postgres_query:handle().
--type survey() :: #{table => binary(), version => 1 | 2, has_row_security => boolean()}.
 
 %% @doc Reads the catalog, and takes no lock on the table.
--spec survey(handle()) -> {ok, survey()} | {error, term()}.
+-spec survey(handle()) -> {ok, holt_store_features:survey()} | {error, term()}.
 survey(#{table := Table, quoted_table := Quoted} = Handle) ->
     Sql = [
         "SELECT (current_setting('transaction_read_only') = 'on')::int::bigint,",

@@ -4,9 +4,7 @@
 %% come with each poll, and with a check of a token if the polls are far apart.
 -module(holt_postgres_witness).
 
--export([last/2, is_recent/2, note/4, doubt/1, note_support/2, signers/1]).
-
--export_type([look/0]).
+-export([last/1, is_recent/2, note/4, doubt/1, note_support/2, signers/1]).
 
 -define(RECENT_MS, 1250).
 %% It concerns every entity.
@@ -16,13 +14,13 @@
 %% When the statement began, and what it has found for one kind.
 -type look() :: {BeganMs :: integer(), holt_signature:seen()}.
 
--spec last(handle(), Kind :: binary()) -> look() | none.
-last(#{scope := Scope}, Kind) ->
+-spec last(handle()) -> look() | none.
+last(#{scope := Scope, kind := Kind}) ->
     holt_node_facts:get({?MODULE, Scope, Kind}).
 
 -spec is_recent(handle(), Kind :: binary()) -> boolean().
 is_recent(Handle, Kind) ->
-    case last(Handle, Kind) of
+    case last(Handle#{kind := Kind}) of
         {BeganMs, _Seen} -> holt_deadline:left(BeganMs + ?RECENT_MS) > 0;
         none -> false
     end.

@@ -101,7 +101,7 @@ migration_yields_to_saves_and_deletes(_Config) ->
     plant([{Id, Id} || Id <- [saved, deleted, loaded, passive]]),
     set_version(2),
     start(#{expire_ms => ?HOUR}),
-    Sign = {holt_entity_store, sign, 1},
+    Sign = {holt_entity_migration, sign, 1},
     ok = holt_entity_signatures_SUITE:trace_calls(Sign),
     holt_ct_writer:hold(),
     Migration = spawn_call(fun migrate_all/0),

@@ -110,7 +110,7 @@ draw_settings() ->
         poll_ms => 2000,
         index => chance(50),
         concurrency => one_of([infinity, infinity, infinity, 1, 2]),
-        is_postgres => Store =:= postgres
+        features => maps:from_keys([Its || Store =:= postgres, Its <- [atomic, costly_due]], true)
     },
     focus(draw_focus(Store), #{
         config => Config,

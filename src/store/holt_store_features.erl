@@ -1,0 +1,86 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc What a store can do beyond {@link holt_store}.  Generic code asks for a feature, and never
+%% which store it has.
+%%
+%% The features name their store, and count only for that module.  A store that wraps another may
+%% pass on every function, but a feature would bypass its own callbacks.
+-module(holt_store_features).
+
+-export([of_store/2]).
+
+-export_type([features/0, survey/0, claim/0, signing/0]).
+
+%% holt adds `is_sandbox' for a test, and `copy', the entity's process, for a `replica'.
+-type handle() :: map().
+-type result(Value) :: {ok, Value} | {error, term()}.
+-type done() :: ok | {error, term()}.
+-type signature() :: holt_signature:signature().
+
+%% The functions must be external, so that they outlast a reload of the code.
+-type features() :: #{
+    store => module(),
+    description => holt_cluster:store(),
+    %% Types with one pool share a writer.  With one table too, they share its checks and polls.
+    pool => term(),
+    table => term(),
+    row_bytes_max => pos_integer(),
+    %% A load shows only what is committed, and fences every other copy at once.
+    atomic => true,
+    %% An error that does not blame a row concerns the whole store.
+    clear_errors => true,
+    %% A save costs much more if it changes the due time.
+    costly_due => true,
+    %% The store takes the rows of holt_store_trial.
+    trial => true,
+
+    check => fun((handle(), holt_store_health:question()) -> done()),
+    survey => fun((handle()) -> result(survey())),
+    check_policy => fun((handle()) -> done()),
+
+    %% For several types of one table.  The keys of a batch are `{Kind, Key}', and its types have
+    %% the same `batch_group'.
+    claim => fun((handle(), [{handle(), claim()}, ...]) -> result([IsGranted :: boolean()])),
+    shared_due => fun((handle(), [search(), ...], integer(), pos_integer()) -> result([list()])),
+    shared_batch => fun((handle(), holt_store:operation(), [list()], signing()) -> list()),
+    batch_group => term(),
+
+    %% `select/2' is better than `list/3' for keys; it tests `forms'; it reads `tokens'.
+    select_keys => true,
+    select_forms => true,
+    select_tokens => true,
+    count => fun((handle(), holt_store:query()) -> result(non_neg_integer() | doubtful)),
+    count_range => fun((handle(), holt_store:query()) -> result({non_neg_integer(), list()})),
+
+    %% For holt_signature.  A store has all of these or none.
+    sign => fun((handle()) -> done()),
+    offer_signature => fun((handle(), Type :: module(), signature() | none) -> ok),
+    write_signatures => fun((handle(), [signature(), ...]) -> result(boolean())),
+    has_signed => fun((handle()) -> boolean()),
+    signatures => fun((handle()) -> {BeganMs :: integer(), holt_signature:seen()} | none),
+    signers => fun((handle()) -> result([holt_nif:actor()])),
+    doubt_tokens => fun((handle()) -> ok),
+
+    %% The rows are in this instance on each node, which needs no connection and has no index.
+    replica => atom(),
+    scan => fun((handle(), holt_store:key(), pos_integer()) -> result([holt_store:row()])),
+    is_complete => fun((handle()) -> boolean()),
+    await_late_writes => fun((handle(), Ms :: non_neg_integer()) -> done())
+}.
+
+-type survey() :: #{table => binary(), version => 1 | 2, has_row_security => boolean()}.
+%% For holt_entity_leasing: the members to list, and those that this one knows, itself first.
+-type claim() :: {Members :: binary(), Known :: binary(), Ms :: non_neg_integer()}.
+-type search() :: {handle(), After :: holt_store:alarm()}.
+%% The name and time limit for a process that renews signatures, and the copy behind each call.
+-type signing() :: {{Name :: atom(), Ms :: pos_integer()}, [{signature(), pid()} | none]}.
+
+%% @doc Returns the result of the store's optional callback `holt_features/1'.
+-spec of_store(module(), holt_store:handle()) -> features().
+of_store(Module, Handle) ->
+    try Module:holt_features(Handle) of
+        #{store := Module} = Features -> Features;
+        _OfWrappedStore -> #{}
+    catch
+        _:_ -> #{}
+    end.
