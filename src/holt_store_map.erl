@@ -67,7 +67,7 @@ init(_Options, #{name := Type, timeout := Ms, members := Given}) ->
 %% @private
 -spec holt_features(handle()) -> holt_store_features:features().
 holt_features(#{name := Name}) ->
-    #{
+    (holt_map_copy:features())#{
         store => ?MODULE,
         description => map,
         row_bytes_max => 16000000,
@@ -108,8 +108,18 @@ start_link(#{name := Name, options := Options}) ->
 acquire(#{timeout := Ms} = Handle, Key, none) ->
     Deadline = holt_deadline:new(Ms * 9 div 10),
     case await_complete(Handle) of
-        ok -> load(holt_store_map_loads:await_last_save(Handle, Key, Deadline), Handle, Key);
-        Error -> Error
+        ok ->
+            Awaited = holt_store_map_loads:await_last_save(Handle, Key, Deadline),
+            load(unless_barred(Awaited, Handle), Handle, Key);
+        Error ->
+            Error
+    end.
+
+-spec unless_barred(ok | {error, term()}, handle()) -> ok | {error, term()}.
+unless_barred(Result, #{name := Name}) ->
+    case holt_map_copy:barrier(Name) of
+        none -> Result;
+        Why -> {error, Why}
     end.
 
 -spec load(Awaited :: ok | {error, term()}, handle(), holt_store:key()) ->
@@ -217,7 +227,7 @@ delete(#{name := Name} = Handle, Key, Token) ->
 -spec write(handle(), holt_store:key(), holt_store:token(), fun(() -> ok | {error, term()})) ->
     ok | {error, term()}.
 write(Handle, Key, Token, Write) ->
-    Renewed = renew(Handle, Key, Token, none),
+    Renewed = unless_barred(renew(Handle, Key, Token, none), Handle),
     case {Renewed, has_exited(Handle)} of
         {ok, false} -> replicate(Write(), Handle);
         {ok, true} -> {error, fenced};
@@ -275,6 +285,7 @@ peek(Handle, Key) ->
 %% A load waits for a lagging replica as long as its callers do.
 -spec classify(handle(), Reason :: term()) -> holt_store:error_class().
 classify(_Handle, replica_behind) -> transient;
+classify(_Handle, Barrier) when Barrier =:= copying; Barrier =:= moved -> rejected;
 classify(_Handle, _Reason) -> unknown.
 
 %% @private

@@ -153,7 +153,7 @@ init(Options, #{kind := Kind}) ->
 -spec holt_features(handle()) -> holt_store_features:features().
 holt_features(#{table := Table, resends := Resends}) ->
     Flags = [atomic, clear_errors, costly_due, trial, select_keys, select_forms, select_tokens],
-    (maps:from_keys(Flags, true))#{
+    (maps:merge(maps:from_keys(Flags, true), holt_postgres_copy:features()))#{
         store => ?MODULE,
         description => {postgres, Table},
         table => Table,

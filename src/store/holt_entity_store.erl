@@ -434,6 +434,16 @@ explain({bad_return, query, Value}) ->
     ];
 explain({rolled_back, Reason}) ->
     ["it has rejected a write, maybe not for this change: ", explain(Reason)];
+explain(copying) ->
+    "copy_all is copying the states to another store; the type reopens if that fails";
+explain(moved) ->
+    [
+        "copy_all has moved the states to another store; start the nodes with that one; to go back",
+        " on purpose, without the changes made there, stop the nodes that use it and call ",
+        holt_syntax:hint("holt_entity:reopen/1", "Holt.Entity.reopen/1")
+    ];
+explain(incomplete) ->
+    "copy_all has not finished its copy to this store; repeat it on a node with the old store";
 explain(not_synchronized) ->
     "this node's map has yet to receive the states of its peers";
 explain(read_only) ->

@@ -9,7 +9,7 @@
 
 -export([of_store/2]).
 
--export_type([features/0, survey/0, claim/0, signing/0]).
+-export_type([features/0, survey/0, claim/0, signing/0, copied/0]).
 
 %% holt adds `is_sandbox' for a test, and `copy', the entity's process, for a `replica'.
 -type handle() :: map().
@@ -61,6 +61,17 @@
     signers => fun((handle()) -> result([holt_nif:actor()])),
     doubt_tokens => fun((handle()) -> ok),
 
+    %% For holt_copy_plan.  A source needs the marks, and a target also `clear', `import' and
+    %% `raise_tokens'.  The first two write only while the store has the given mark.
+    mark => fun((handle()) -> result(mark())),
+    swap_mark => fun((handle(), Old :: mark(), New :: mark()) -> result(HasNew :: boolean())),
+    clear => fun((handle(), mark(), After :: holt_store:key()) -> result(page())),
+    import => fun((handle(), mark(), [copied(), ...]) -> result(HasMark :: boolean())),
+    raise_tokens => fun((handle(), holt_store:token()) -> result(WasBelow :: boolean())),
+    last_token => fun((handle()) -> result(holt_store:token())),
+    stamp => fun((handle(), After :: holt_store:key()) -> result(page())),
+    analyze => fun((handle()) -> ok),
+
     %% The rows are in this instance on each node, which needs no connection and has no index.
     replica => atom(),
     scan => fun((handle(), holt_store:key(), pos_integer()) -> result([holt_store:row()])),
@@ -71,6 +82,9 @@
 -type survey() :: #{table => binary(), version => 1 | 2, has_row_security => boolean()}.
 %% For holt_entity_leasing: the members to list, and those that this one knows, itself first.
 -type claim() :: {Members :: binary(), Known :: binary(), Ms :: non_neg_integer()}.
+-type mark() :: holt_copy_plan:mark().
+-type page() :: {Last :: holt_store:key(), integer()} | done.
+-type copied() :: {holt_store:key(), Data :: binary(), holt_store:due(), holt_store:index() | none}.
 -type search() :: {handle(), After :: holt_store:alarm()}.
 %% The name and time limit for a process that renews signatures, and the copy behind each call.
 -type signing() :: {{Name :: atom(), Ms :: pos_integer()}, [{signature(), pid()} | none]}.

@@ -10,7 +10,7 @@
 %% it.  So a write for several kinds has a `shared' form, which fails if the table has one.
 -module(holt_postgres_sql).
 
--export([statements/1, padded/1]).
+-export([statements/1, padded/1, values/3]).
 
 -export_type([name/0]).
 

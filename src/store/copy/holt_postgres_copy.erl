@@ -1,0 +1,153 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc PostgreSQL as the source or target of a copy.
+%%
+%% A mark ({@link holt_copy_plan}) is a row of the kind `$holt_copies', with the type's kind as its
+%% key.  The first byte of its data is 0 unless the mark bars loads and saves, which
+%% {@link holt_postgres_sql} tests.  Other SQL is not barred, but changes the {@link stamp/2}.
+-module(holt_postgres_copy).
+
+-export([features/0, mark/1, swap_mark/3, stamp/2, last_token/1, barrier/1]).
+-export([clear/3, import/3, raise_tokens/2, analyze/1]).
+
+-define(MARK_ROW, " WHERE kind = '$holt_copies' AND key = convert_to($1::text, 'UTF8')").
+
+-type handle() :: holt_postgres_query:handle().
+-type mark() :: holt_copy_plan:mark().
+-type result(Value) :: {ok, Value} | {error, term()}.
+
+-spec features() -> holt_store_features:features().
+features() ->
+    #{
+        mark => fun ?MODULE:mark/1,
+        swap_mark => fun ?MODULE:swap_mark/3,
+        stamp => fun ?MODULE:stamp/2,
+        last_token => fun ?MODULE:last_token/1,
+        clear => fun ?MODULE:clear/3,
+        import => fun ?MODULE:import/3,
+        raise_tokens => fun ?MODULE:raise_tokens/2,
+        analyze => fun ?MODULE:analyze/1
+    }.
+
+-spec mark(handle()) -> result(mark()).
+mark(#{quoted_table := Table, kind := Kind} = Handle) ->
+    case send(Handle, ["SELECT data AS mark FROM ", Table, ?MARK_ROW], [Kind]) of
+        {ok, []} -> {ok, none};
+        {ok, [[Data]]} -> {ok, decode(Data)};
+        Other -> holt_postgres_query:failure(Other)
+    end.
+
+-spec swap_mark(handle(), Old :: mark(), New :: mark()) -> result(boolean()).
+swap_mark(#{quoted_table := Table, kind := Kind} = Handle, none, New) ->
+    Sql = [
+        ["INSERT INTO ", Table, " AS stored (kind, key, data) VALUES ('$holt_copies', $1, $2)"],
+        " ON CONFLICT (kind, key) DO UPDATE SET data = $2 WHERE stored.data = $2 RETURNING token"
+    ],
+    has_row(send(Handle, Sql, [Kind, encode(New)]));
+swap_mark(#{quoted_table := Table, kind := Kind} = Handle, Old, New) ->
+    Sql = ["UPDATE ", Table, " SET data = $2" ?MARK_ROW " AND data IN ($2, $3) RETURNING token"],
+    has_row(send(Handle, Sql, [Kind, encode(New), encode(Old)])).
+
+-spec encode(mark()) -> binary().
+encode(Mark) ->
+    Bytes = term_to_binary(Mark, [{minor_version, 2}]),
+    case holt_copy_plan:barrier(Mark) of
+        none -> <<0, Bytes/binary>>;
+        _Why -> <<1, Bytes/binary>>
+    end.
+
+-spec decode(Data :: binary()) -> mark().
+decode(<<_IsBarred, Bytes/binary>>) ->
+    binary_to_term(Bytes).
+
+%% @doc Returns why a mark that a load has found bars it.
+-spec barrier(Data :: binary()) -> holt_copy_plan:refusal() | none.
+barrier(Data) ->
+    holt_copy_plan:barrier(decode(Data)).
+
+%% @doc Sums up the transactions that have written the next rows, without reading their data.
+-spec stamp(handle(), After :: holt_store:key()) -> result({holt_store:key(), integer()} | done).
+stamp(#{quoted_table := Table, kind := Kind} = Handle, After) ->
+    Sql = [
+        ["WITH page AS (SELECT key, xmin::text::bigint AS writer FROM ", Table],
+        " WHERE kind = $1 AND key > $2 ORDER BY key LIMIT 10000)",
+        " SELECT key, (SELECT sum(writer) FROM page)::bigint FROM page ORDER BY key DESC LIMIT 1"
+    ],
+    page(send(Handle, Sql, [Kind, After])).
+
+%% @doc Returns the greatest token of a singleton.  Reading the sequence would need a privilege.
+-spec last_token(handle()) -> result(holt_store:token()).
+last_token(#{quoted_table := Table} = Handle) ->
+    Sql = ["SELECT coalesce(max(token), 0) FROM ", Table, " WHERE kind = '$singleton'"],
+    case send(Handle, Sql, []) of
+        {ok, [[Token]]} -> {ok, Token};
+        Other -> holt_postgres_query:failure(Other)
+    end.
+
+%% @doc The margin is for the tokens that others draw between the two calls.
+-spec raise_tokens(handle(), Min :: holt_store:token()) -> result(WasBelow :: boolean()).
+raise_tokens(#{quoted_table := Table} = Handle, Min) ->
+    Sql = [
+        "SELECT setval(name, $2::bigint + 1000000) FROM pg_get_serial_sequence($1, 'token')",
+        " AS name WHERE nextval(name) < $2::bigint"
+    ],
+    has_row(send(Handle, Sql, [Table, Min])).
+
+-spec clear(handle(), mark(), After :: holt_store:key()) ->
+    result({holt_store:key(), Deleted :: integer()} | done).
+clear(#{quoted_table := Table, kind := Kind} = Handle, Mark, After) ->
+    Sql = [
+        [with_mark(Table), ", page AS (SELECT key FROM ", Table, " WHERE kind = $1 AND key > $3"],
+        " AND EXISTS (TABLE mark) ORDER BY key LIMIT 1000)",
+        ", last AS (SELECT key FROM page ORDER BY key DESC LIMIT 1)",
+        [", gone AS (DELETE FROM ", Table, " WHERE kind = $1 AND key > $3 AND key <= (TABLE last))"],
+        " SELECT key, (SELECT count(*) FROM page) FROM last"
+    ],
+    page(send(Handle, Sql, [Kind, encode(Mark), After])).
+
+-spec import(handle(), mark(), [holt_store_features:copied(), ...]) -> result(boolean()).
+import(#{quoted_table := Table, kind := Kind} = Handle, Mark, Rows) ->
+    [First | _] = Values = lists:map(fun values/1, Rows),
+    Types = lists:sublist(["bytea", "bytea", "bigint", "text", "text"], length(First)),
+    HasIndex = length(First) > 3,
+    Sql = [
+        [with_mark(Table), ", added AS (INSERT INTO ", Table, " (kind, key, data, due_ms"],
+        [", id, fields, updated_at" || HasIndex],
+        ") SELECT $1, column1, column2, NULLIF(column3, -1)",
+        [", column4, NULLIF(column5, '')::jsonb, now()" || HasIndex],
+        [" FROM (", holt_postgres_sql:values(3, [{"", Type} || Type <- Types], length(Rows))],
+        ") AS given WHERE EXISTS (TABLE mark) ON CONFLICT (kind, key) DO NOTHING) TABLE mark"
+    ],
+    has_row(send(Handle, Sql, [Kind, encode(Mark) | lists:append(Values)])).
+
+-spec values(holt_store_features:copied()) -> [integer() | binary(), ...].
+values({Key, Data, none, Index}) -> values({Key, Data, -1, Index});
+values({Key, Data, Due, none}) -> [Key, Data, Due];
+values({Key, Data, Due, #{id := Id, fields := none}}) -> [Key, Data, Due, Id, <<>>];
+values({Key, Data, Due, #{id := Id, fields := Fields}}) ->
+    [Key, Data, Due, Id, holt_index_text:json(Fields)].
+
+%% The lock makes a swap wait for this statement, whose snapshot would not show that swap.
+-spec with_mark(Table :: binary()) -> iodata().
+with_mark(Table) ->
+    ["WITH mark AS (SELECT token FROM ", Table, ?MARK_ROW " AND data = $2 FOR SHARE)"].
+
+%% @doc Without statistics, the server may sort all rows of the kind for each page.  Drivers differ
+%% in what they return for a statement without rows, and the server skips another role's table.
+-spec analyze(handle()) -> ok.
+analyze(#{quoted_table := Table} = Handle) ->
+    _Any = send(Handle, ["ANALYZE ", Table], []),
+    ok.
+
+-spec page(holt_postgres_query:result()) -> result({holt_store:key(), integer()} | done).
+page({ok, []}) -> {ok, done};
+page({ok, [[Last, Number]]}) -> {ok, {Last, Number}};
+page(Other) -> holt_postgres_query:failure(Other).
+
+-spec has_row(holt_postgres_query:result()) -> result(boolean()).
+has_row({ok, Rows}) -> {ok, Rows =/= []};
+has_row({error, Reason}) -> {error, Reason}.
+
+-spec send(handle(), Sql :: iodata(), [integer() | binary()]) -> holt_postgres_query:result().
+send(Handle, Sql, Parameters) ->
+    holt_postgres_query:send_text(Handle, iolist_to_binary(Sql), Parameters).
