@@ -121,7 +121,8 @@
 %% `name' is an instance's name, an entity type's module or a singleton's id. `down' has at most ten
 %% children, those that crash first.
 
--type store() :: map | {postgres, Table :: binary()} | {custom, module()}.
+-type store() ::
+    map | {sqlite, Path :: binary()} | {postgres, Table :: binary()} | {custom, module()}.
 %% The store that an entity type, or a singleton with a lease, has on this node.
 
 -type kind() ::

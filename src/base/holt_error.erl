@@ -65,6 +65,7 @@
     | no_index
     | no_index_callback
     | not_field_names
+    | not_a_path
     | {bad_test, Field :: binary(), Test :: term(), Problem :: unicode:chardata()}
     | no_singleton
     | not_an_id
@@ -190,6 +191,7 @@ roles(holt_entity, _, _) -> [instance, key, request, options];
 roles(holt_singleton, await, _) -> [key, choice];
 roles(holt_singleton, Function, _) when Function =:= call; Function =:= cast ->
     [instance, request, choice];
+roles(holt_store_sqlite, _, _) -> [choice, options];
 roles(holt_store_postgres, index, _) -> [choice, options];
 roles(holt_store_postgres, _, _) -> [options];
 roles(holt_singleton, _, _) -> [options];
@@ -279,6 +281,7 @@ role({no_store_callback, _, _, _}) -> instance;
 role(no_index) -> instance;
 role(no_index_callback) -> module;
 role(not_field_names) -> choice;
+role(not_a_path) -> choice;
 role(not_an_owner) -> owner;
 role(not_a_count) -> choice;
 role(not_stuck_ref) -> choice;
@@ -490,6 +493,10 @@ text(no_index, _) ->
     "the entity type has no index; define index/1, and start it with the option index";
 text(no_index_callback, _) ->
     "the option index needs the callback index/1; define it";
+text(not_a_path, _) ->
+    "not the path of a file";
+text({missing_dependency, Advice}, _) ->
+    Advice;
 text(not_field_names, _) ->
     "not a list of one to four names of fields";
 text({bad_test, Field, Test, Problem}, _) ->

@@ -66,6 +66,7 @@
     | no_name
     | {bad_name, term()}
     | {unknown_option, term()}
+    | {missing_dependency, Advice :: unicode:chardata()}
     | {option_not_available, atom()}
     | {option_not_available, atom(), term()}
     | {options_exclude, atom(), Other :: atom(), OtherValue :: term()}

@@ -64,6 +64,7 @@ init([]) ->
         restart => temporary,
         modules => [
             holt_writer,
+            holt_sqlite_connection,
             holt_poller,
             holt_store_monitor,
             holt_store_check,

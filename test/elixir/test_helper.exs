@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 {:ok, _} = Application.ensure_all_started(:logger)
 {:ok, _} = Application.ensure_all_started(:holt)
+:ok = :holt_ct_sqlite.add_driver()
 ExUnit.start(capture_log: true, assert_receive_timeout: 10_000)
 
 defmodule Holt.AtRest do

@@ -54,6 +54,7 @@ heading(#{name := Name, kind := Kind} = Instance) ->
 
 -spec store(holt_cluster:store()) -> text().
 store(map) -> "memory";
+store({sqlite, Path}) -> ["SQLite (", Path, ")"];
 store({postgres, Table}) -> ["PostgreSQL (", Table, ")"];
 store({custom, Module}) -> holt_error:name(Module).
 

@@ -12,6 +12,7 @@
 main([LogDir | Selections]) ->
     ok = io:setopts([{encoding, unicode}]),
     _ = application:load(holt),
+    ok = holt_ct_sqlite:add_driver(),
     ok = holt_ct_rest:install(fun(_Cluster) -> ok end),
     Common = [
         {dir, filename:dirname(code:which(?MODULE))},

@@ -1,0 +1,183 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Opens a store's file, and creates it if there is none.  Failures are thrown, as by {@link
+%% holt_sqlite_driver}.
+%%
+%% A file that holt cannot use must stay as it is.  So a read-only connection inspects it first: any
+%% other would move the write-ahead log into the file when it closes.
+%%
+%% Only the driver may open the file.  Closing any other descriptor of it would drop all the locks
+%% that this OS process has on it.
+-module(holt_sqlite_file).
+
+-export([path/1, identity/1, check_directory/1, open/3, with/4]).
+
+-export_type([identity/0]).
+
+-import(holt_sqlite_driver, [query/2]).
+
+-include_lib("kernel/include/file.hrl").
+-include_lib("kernel/include/logger.hrl").
+
+-define(PAGE_BYTES_MIN, 512).
+%% A check of all pages of a larger file would hold up each boot.
+-define(CHECKED_BYTES_MAX, 64000000).
+
+-type db() :: holt_sqlite_driver:db().
+-type driver() :: holt_sqlite_driver:driver().
+-type identity() :: {Device :: integer(), Inode :: integer()} | none.
+
+%% @doc Returns a user's path in its absolute form.  Raises an error if it is not that of a file.
+-spec path(term()) -> binary().
+path(Given) ->
+    <<_, _/binary>> = Path = unicode:characters_to_binary(Given),
+    nomatch = binary:match(Path, [<<0>>, <<":memory:">>]),
+    filename:absname(Path).
+
+-spec identity(Path :: binary()) -> identity().
+identity(Path) ->
+    case info(Path) of
+        {ok, #file_info{major_device = Device, inode = Inode}} -> {Device, Inode};
+        {error, _} -> none
+    end.
+
+%% @doc Returns a connection.  The file must be open for `write' before it is opened for `read'.
+-spec open(driver(), Path :: binary(), read | write) -> db().
+open(Driver, Path, read) ->
+    connect(Driver, Path, fun(Db) -> query(Db, "PRAGMA query_only = ON") end);
+open(Driver, Path, write) ->
+    ok = check_directory(filename:dirname(Path)),
+    Files = [Path, <<Path/binary, "-wal">>, <<Path/binary, "-shm">>],
+    lists:foreach(fun check_access/1, [Info || File <- Files, {ok, Info} <- [info(File)]]),
+    ok = check_content(Driver, Path),
+    connect(Driver, Path, fun(Db) -> set_up(Db, Path) end).
+
+%% @doc Runs a function with a connection of its own, and without any checks.
+-spec with(driver(), Path :: binary(), read | write, fun((db()) -> Result)) -> Result.
+with(Driver, Path, Mode, Work) ->
+    Db = holt_sqlite_driver:open(Driver, Path, Mode),
+    try
+        Work(Db)
+    after
+        holt_sqlite_driver:close(Db)
+    end.
+
+-spec connect(driver(), Path :: binary(), SetUp :: fun((db()) -> term())) -> db().
+connect(Driver, Path, SetUp) ->
+    Db = holt_sqlite_driver:open(Driver, Path, write),
+    Settings = [
+        "synchronous = FULL",
+        "fullfsync = ON",
+        "temp_store = MEMORY",
+        "secure_delete = FAST",
+        "journal_size_limit = 33554432"
+    ],
+    try
+        lists:foreach(fun(Setting) -> query(Db, ["PRAGMA ", Setting]) end, Settings),
+        _ = SetUp(Db),
+        Db
+    catch
+        Class:Reason:Stack ->
+            ok = holt_sqlite_driver:close(Db),
+            erlang:raise(Class, Reason, Stack)
+    end.
+
+-spec check_directory(binary()) -> ok.
+check_directory(Directory) ->
+    case info(Directory) of
+        {ok, #file_info{type = directory} = Info} -> check_access(Info);
+        {error, eacces} -> throw({sqlite, read_only});
+        _MissingOrFile -> throw({sqlite, no_directory})
+    end.
+
+%% The mode counts for root too, whom the system would let write.
+-spec check_access(#file_info{}) -> ok.
+check_access(#file_info{access = read_write, mode = Mode}) when Mode band 8#222 =/= 0 -> ok;
+check_access(_Info) -> throw({sqlite, read_only}).
+
+%% SQLite would take a file of one byte for empty.
+-spec check_content(driver(), Path :: binary()) -> ok.
+check_content(Driver, Path) ->
+    case info(Path) of
+        {error, enoent} ->
+            ok;
+        {error, Posix} ->
+            throw({sqlite, Posix});
+        {ok, #file_info{type = regular, size = 0}} ->
+            ok;
+        {ok, #file_info{type = regular, size = Bytes}} when Bytes >= ?PAGE_BYTES_MIN ->
+            with(Driver, Path, read, fun(Db) -> inspect(Db, Bytes) end);
+        {ok, _Other} ->
+            throw({sqlite, foreign})
+    end.
+
+-spec inspect(db(), Bytes :: pos_integer()) -> ok.
+inspect(Db, Bytes) ->
+    try holt_sqlite_schema:inspect(Db) of
+        current when Bytes =< ?CHECKED_BYTES_MAX -> check_pages(Db);
+        _EmptyOrLarge -> ok
+    catch
+        %% The file has a journal to roll back, which holt never leaves.
+        throw:{sqlite, read_only} -> throw({sqlite, foreign})
+    end.
+
+-spec check_pages(db()) -> ok.
+check_pages(Db) ->
+    case query(Db, "PRAGMA quick_check(1)") of
+        [[<<"ok">>]] -> ok;
+        _Findings -> throw({sqlite, damaged})
+    end.
+
+-spec set_up(db(), Path :: binary()) -> ok.
+set_up(Db, Path) ->
+    ok = check_library(Db),
+    Found = holt_sqlite_schema:inspect(Db),
+    ok = use_wal(Db, query(Db, "PRAGMA journal_mode")),
+    case Found of
+        current -> ok;
+        empty -> log(holt_sqlite_driver:transaction(Db, write, fun create/1), Path)
+    end.
+
+-spec check_library(db()) -> ok.
+check_library(Db) ->
+    [[Version]] = query(Db, "SELECT sqlite_version()"),
+    case [binary_to_integer(Part) || Part <- string:lexemes(Version, ".")] >= [3, 38] of
+        true -> ok;
+        false -> throw({sqlite, {old_library, Version}})
+    end.
+
+%% The switch writes only the header.  It needs no journal file, which a crash could leave behind.
+-spec use_wal(db(), Mode :: [holt_sqlite_driver:row()]) -> ok.
+use_wal(_Db, [[<<"wal">>]]) ->
+    ok;
+use_wal(Db, _Other) ->
+    _ = query(Db, "PRAGMA journal_mode = MEMORY"),
+    case query(Db, "PRAGMA journal_mode = WAL") of
+        [[<<"wal">>]] -> ok;
+        _Refused -> throw({sqlite, <<"no write-ahead log is possible; use a local disk">>})
+    end.
+
+%% Another OS process may have created the tables before this one got the lock.
+-spec create(db()) -> created | found.
+create(Db) ->
+    case holt_sqlite_schema:inspect(Db) of
+        empty ->
+            ok = holt_sqlite_schema:create(Db),
+            created;
+        current ->
+            found
+    end.
+
+-spec log(created | found, Path :: binary()) -> ok.
+log(created, Path) ->
+    ?LOG_NOTICE(
+        "holt: created the empty store ~ts; if it should have states, check its path and volume",
+        [Path],
+        holt_log:meta(holt_store_sqlite, #{path => Path})
+    );
+log(found, _Path) ->
+    ok.
+
+-spec info(Path :: binary()) -> {ok, #file_info{}} | {error, atom()}.
+info(Path) ->
+    file:read_file_info(Path, [raw, {time, posix}]).
