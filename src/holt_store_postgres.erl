@@ -158,7 +158,7 @@ holt_features(#{table := Table, resends := Resends}) ->
         description => {postgres, Table},
         table => Table,
         row_bytes_max => 16000000,
-        check => fun holt_postgres_check:run/2,
+        check => fun holt_postgres_probe:check/2,
         survey => fun holt_postgres_probe:survey/1,
         check_policy => fun holt_postgres_policy:check/1,
         claim => fun holt_postgres_lease:renew/2,

@@ -92,8 +92,8 @@ loop(Role, Last, Before, #{store := Store, poll_ms := Ms} = Config) ->
     Result = poll(Role, After, Page, Config),
     case {Role, Before, Result} of
         {all, _, {error, holt_not_running}} -> ok;
-        {all, _, {error, Why}} -> ok = holt_store_outage:failed(Store, poll, Why, Ms);
-        {all, {error, _}, ok} -> ok = holt_store_outage:succeeded(Store, poll);
+        {all, _, {error, Why}} -> ok = holt_store_status:note(Store, {failed, poll, Why, Ms});
+        {all, {error, _}, ok} -> ok = holt_store_status:note(Store, {succeeded, poll});
         _ -> ok
     end,
     loop(Role, Page, Result, Config).
@@ -176,7 +176,7 @@ go_on(false, Last, #sweep{config = #{store := Store}} = Sweep) ->
 if_allowed([], _Config) ->
     [];
 if_allowed(Rows, #{store := Store} = Config) ->
-    case holt_store_evidence:last(Store) of
+    case holt_store_status:status(Store) of
         {error, _} -> [];
         _PassedOrUnchecked -> [Row || holt_entity_lease:may_wake(Config), Row <- Rows]
     end.

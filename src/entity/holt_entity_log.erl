@@ -50,8 +50,8 @@ failed(Name, Id, Why) when Why =:= overloaded; Why =:= {outcome_unknown, overloa
 failed(Name, Id, Why) ->
     ok = holt_entity_failures:note(Name, Id, Why),
     #{store := Store, sandbox := IsSandbox} = holt_entity_config:find(Name),
-    case not IsSandbox andalso holt_store_outage:explains(Store, Why) of
-        {true, Reason} -> holt_store_outage:failed(Store, entity, Reason, 0);
+    case not IsSandbox andalso holt_store_status:explains(Store, Why) of
+        {true, Reason} -> holt_store_status:note(Store, {failed, entity, Reason, 0});
         false -> failed_alone(Name, Id, Why)
     end.
 
@@ -165,7 +165,7 @@ note_overload(Name, Id) ->
 
 -spec is_in_outage(module()) -> boolean().
 is_in_outage(Name) ->
-    holt_store_outage:is_known(map_get(store, holt_entity_config:find(Name))).
+    holt_store_status:is_in_outage(map_get(store, holt_entity_config:find(Name))).
 
 -spec dropped(module(), Id :: term(), Count :: pos_integer(), Why :: term()) -> ok.
 dropped(Name, Id, Count, Why) ->

@@ -170,7 +170,7 @@ end_if_store_fails({store_error, Reason} = Why, Store) ->
         false -> end_if_store_fails(unexplained, Store)
     end;
 end_if_store_fails(_Why, Store) ->
-    case holt_store_evidence:last(Store) of
+    case holt_store_status:status(Store) of
         {error, Reason} -> throw({?MODULE, {exit, {store_error, Reason}}});
         _PassedOrUnchecked -> ok
     end.

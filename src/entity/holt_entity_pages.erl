@@ -27,7 +27,7 @@
 run(#{store := Store, host := Host} = Config, Read) ->
     Own = holt_entity_sandbox:store(holt_entity_sandbox:scope(Config, []), Store),
     try
-        case holt_store_check:await_first(Host) of
+        case holt_store_status:await_first(Host) of
             {refused, Why} -> {exit, {store_error, Why}};
             pending -> {exit, {store_error, not_checked}};
             _ -> Read(Config#{store := Own, prefix => holt_entity_sandbox:key_prefix(Config)})

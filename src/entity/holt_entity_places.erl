@@ -127,7 +127,7 @@ remove(Pid, #data{queue = Queue, entities = Entities} = Data) ->
 grant(#data{is_rechecking = true} = Data) ->
     publish(Data);
 grant(#data{config = #{store := Store}, queue = Queue} = Data) ->
-    case holt_store_evidence:last(Store) of
+    case holt_store_status:status(Store) of
         {error, _} ->
             _ = erlang:send_after(?RECHECK_MS, self(), recheck),
             publish(Data#data{is_rechecking = true});

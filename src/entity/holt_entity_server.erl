@@ -314,7 +314,7 @@ serve(Message, #data{config = #{name := Name}, id = Id} = Data) ->
 meet_caller({'$gen_call', {Caller, _}, _}, #data{config = #{host := Host}} = Data) when
     node(Caller) =/= node()
 ->
-    case holt_store_check:await(Host, [node(Caller)]) of
+    case holt_store_status:await(Host, [node(Caller)]) of
         {refused, _Reason} -> terminate({shutdown, process_redistribution}, Data);
         _NoEvidence -> ok
     end;
@@ -328,7 +328,7 @@ note_request(_Message, #data{has_served = true} = Data) ->
 note_request(Message, #data{config = #{store := Store}} = Data) ->
     case holt_entity_protocol:is_from_application(Message) of
         true ->
-            ok = holt_store_check:note_request(Store),
+            ok = holt_store_status:note(Store, called),
             Data#data{has_served = true};
         false ->
             Data

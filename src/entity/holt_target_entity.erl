@@ -96,7 +96,7 @@ call_here(Pid, Entity, Call, Ms) ->
 -spec count_failure(holt_target:result(), address()) -> holt_target:result().
 count_failure({exit, Why} = Failure, {Type, _Id}) ->
     case holt_entity_config:find(Type) of
-        #{store := Store} -> ok = holt_store_outage:count_call(Store, Why);
+        #{store := Store} -> ok = holt_store_status:note(Store, {failed_call, Why});
         {invalid, _} -> ok
     end,
     Failure;
@@ -461,7 +461,7 @@ is_outage({Type, _Id}, Why) ->
 may_be_of_row({outcome_unknown, Why}, Config) ->
     may_be_of_row(Why, Config);
 may_be_of_row({store_error, Reason}, #{store := Store}) ->
-    case holt_store_evidence:last(Store) of
+    case holt_store_status:status(Store) of
         {error, _} -> false;
         _PassedOrUnchecked -> holt_entity_store:may_be_of_row(Reason, Store)
     end;

@@ -127,7 +127,7 @@ causes({_Work, Type} = Group, Failing, Running) ->
 -spec has_failing_store(module()) -> boolean().
 has_failing_store(Type) ->
     case holt_entity_config:find(Type) of
-        #{store := Store} -> holt_store_outage:is_known(Store);
+        #{store := Store} -> holt_store_status:is_in_outage(Store);
         {invalid, _} -> false
     end.
 

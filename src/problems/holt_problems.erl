@@ -55,7 +55,7 @@
     ledger = holt_problem_ledger:new() :: holt_problem_ledger:ledger(),
     clocks = holt_clock_offsets:new() :: holt_clock_offsets:clocks(),
     %% The stores whose failed calls are being counted.
-    counted = [] :: [holt_store_outage:group()]
+    counted = [] :: [holt_entity_store:group()]
 }).
 
 %% @doc Returns the problems of this node.
@@ -166,7 +166,7 @@ forget_calls(Conditions, Open, #data{counted = Before} = Data) ->
         [Group || {{failed_calls, Group}, _} <- Conditions] ++
             [Group || #{key := {store_down, Group}} <- Open]
     ),
-    lists:foreach(fun holt_store_outage:take_calls/1, Before -- Counted),
+    lists:foreach(fun holt_store_status:take_calls/1, Before -- Counted),
     Data#data{counted = Counted}.
 
 -spec log(holt_problem_ledger:line()) -> ok.
@@ -182,7 +182,7 @@ level(_Kind) -> warning.
 
 -spec damage(Key :: tuple()) -> unicode:chardata().
 damage({store_down, Group}) ->
-    ["; failed calls from this node: ", integer_to_list(holt_store_outage:take_calls(Group))];
+    ["; failed calls from this node: ", integer_to_list(holt_store_status:take_calls(Group))];
 damage(_Key) ->
     "".
 

@@ -8,13 +8,13 @@
 %% A check also fails while a new node's pool connects.  Failed work counts at once.
 -define(CHECK_MS, 2000).
 
--type group() :: holt_store_outage:group().
+-type group() :: holt_entity_store:group().
 -type conditions() :: [holt_conditions:condition()].
 
 -spec is_up(Instance :: atom(), holt_entity_store:store(), conditions()) -> boolean().
 is_up(Name, Store, Conditions) ->
     IsRefused = lists:member(Name, [Its || {{store_check, _, _}, {Its, _}} <- Conditions]),
-    IsFailing = lists:keymember(holt_store_outage:group(Store), 1, failures(Conditions)),
+    IsFailing = lists:keymember(holt_entity_store:group(Store), 1, failures(Conditions)),
     not IsRefused andalso not IsFailing.
 
 -spec find(conditions()) -> [holt_problems:finding()].
@@ -69,7 +69,7 @@ down(Group, Failures) ->
         metadata => #{reason => Why}
     }.
 
--spec effect(holt_store_outage:work()) -> string().
+-spec effect(holt_store_status:work()) -> string().
 effect(entity) -> ". An entity that cannot load or save stops and keeps its stored state";
 effect(lease) -> ". Singletons cannot take or renew their leases";
 effect(poll) -> ". The node cannot read its alarms from the store".

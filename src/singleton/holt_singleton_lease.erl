@@ -102,7 +102,7 @@ check_all() ->
 
 -spec faults(Lease :: atom()) -> [Reason :: term()] | again.
 faults(Lease) ->
-    case holt_store_check:verdict(Lease) of
+    case holt_store_status:verdict(Lease) of
         pending -> again;
         passed -> [];
         {failed, _Reason} -> [];
@@ -122,7 +122,7 @@ subscribe(#{id := Id, name := Registry, lease := Name} = Config) ->
     ok = holt_node_facts:put({?MODULE, Registry}, {Id, Name}),
     case holt_roll:is_excluded(Registry) of
         true -> ok;
-        false -> holt_store_check:subscribe(Name, Config)
+        false -> holt_store_server:subscribe(Name, Config)
     end.
 
 %% @private
@@ -233,9 +233,9 @@ handle({started, Guard, Pid}, #data{guard = Guard, backoff = Backoff} = Data) ->
 handle({'EXIT', Guard, Reason}, #data{guard = Guard, backoff = Backoff} = Data) ->
     Next = holt_singleton_backoff:ended(holt_deadline:now_ms(), Backoff),
     ended(Reason, Data#data{guard = none, child = none, backoff = Next});
-handle(holt_store_check, Data) ->
+handle({holt_store_server, _Health}, Data) ->
     store_checked(verdict(Data), Data);
-handle({holt_store_check, _Monitor, process, _, _Reason}, #data{config = Config} = Data) ->
+handle({holt_store_server, _Monitor, process, _, _Reason}, #data{config = Config} = Data) ->
     ok = subscribe(Config),
     Data;
 handle(_Message, Data) ->
@@ -243,7 +243,7 @@ handle(_Message, Data) ->
 
 -spec verdict(#data{}) -> holt_store_lineage:verdict().
 verdict(#data{config = #{lease := Name}}) ->
-    holt_store_check:verdict(Name).
+    holt_store_status:verdict(Name).
 
 %% A node that was alone has taken the lease in its own database, beside the cluster's holder.
 -spec store_checked(holt_store_lineage:verdict(), #data{}) -> #data{}.
@@ -499,10 +499,10 @@ start_timer(Kind, At, #data{timers = Timers} = Data) ->
 
 -spec note(Result :: term(), #data{}) -> #data{}.
 note(Result, #data{config = #{store := Store}} = Data) when Result =:= ok; Result =:= held ->
-    ok = holt_store_outage:succeeded(Store, lease),
+    ok = holt_store_status:note(Store, {succeeded, lease}),
     Data;
 note(Why, #data{config = #{store := Store, poll_ms := PollMs, lease_ms := Ms}} = Data) ->
-    ok = holt_store_outage:failed(Store, lease, Why, max(PollMs, Ms div 20)),
+    ok = holt_store_status:note(Store, {failed, lease, Why, max(PollMs, Ms div 20)}),
     Data.
 
 -spec log_exit(Reason :: term(), #data{}) -> ok.

@@ -21,9 +21,9 @@
 -export([survey/1, check_policy/1, describe/1, explain/1]).
 %% For the processes that the types of a store share
 -export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/2]).
--export([checker/1, trial_row/1]).
+-export([group/1, trial_row/1]).
 
--export_type([store/0, id/0, table/0, call/0, read/0, failure/0, result/0]).
+-export_type([store/0, id/0, group/0, table/0, call/0, read/0, failure/0, result/0]).
 
 -include("core/holt_writer.hrl").
 
@@ -44,7 +44,6 @@
     poller :: atom(),
     monitor :: atom(),
     leases :: atom(),
-    checker :: atom(),
     signer :: atom(),
     is_batching :: boolean(),
     concurrency = 1 :: pos_integer(),
@@ -54,6 +53,9 @@
 
 -opaque store() :: #store{}.
 -type id() :: reference() | {reference(), Owner :: pid()}.
+%% The stores whose outage is one problem: those with one pool and table, or with one custom module
+%% and its options.
+-type group() :: {Writer :: atom(), holt_cluster:store()}.
 -type trial_row() :: fun((UnixMs :: integer()) -> {binary(), holt_store:due()}).
 -type table() :: {Monitor :: atom(), Ms :: pos_integer(), BatchGroup :: term()}.
 %% The arguments of the store's callback, after the handle.
@@ -103,7 +105,6 @@ init(Module, Options, #{timeout := Ms, kind := Kind} = Context) ->
                 poller = name(Module, ".poller.", Table),
                 monitor = name(Module, ".monitor.", Table),
                 leases = name(Module, ".leases.", Table),
-                checker = name(Module, ".check.", Table),
                 signer = name(Module, ".signer.", Table),
                 is_batching = erlang:function_exported(Module, batch, 3)
             }};
@@ -515,8 +516,8 @@ monitor(#store{monitor = Name}) -> Name.
 -spec leases(store()) -> atom().
 leases(#store{leases = Name}) -> Name.
 
--spec checker(store()) -> atom().
-checker(#store{checker = Name}) -> Name.
+-spec group(store()) -> group().
+group(#store{writer = Writer} = Store) -> {Writer, describe(Store)}.
 
 -spec trial_row(store()) -> {binary(), holt_store:due()}.
 trial_row(#store{trial_row = Make}) -> Make(os:system_time(millisecond)).

@@ -7,7 +7,7 @@
 %% still finds it afterwards.  No key is used twice, so a repeated or late statement does no harm.
 -module(holt_store_probe).
 
--export([ask/3, compare/3]).
+-export([is_offered/1, ask/3, compare/3]).
 %% For other nodes
 -export([lineages/2, find/3]).
 
@@ -15,10 +15,14 @@
 -define(FIND_MS, 5000).
 -define(LOOK_MS, 4000).
 
--type subject() :: holt_store_check:subject().
+-type subject() :: holt_store_status:subject().
 -type store() :: holt_entity_store:store().
 -type lineage() :: holt_store_lineage:lineage().
 -type answers(Answer) :: #{subject() => [{node(), Answer}]}.
+
+-spec is_offered(store()) -> boolean().
+is_offered(Store) ->
+    holt_entity_store:offers([{put_probe, 2}, {find_probe, 2}, {delete_probe, 2}], Store) =:= ok.
 
 %% @doc Returns the lineages of peers.
 -spec ask([node()], [subject()], Ms :: pos_integer()) -> answers(lineage() | none | silent).
@@ -94,7 +98,17 @@ as_answer(_Error) -> silent.
 %% @private
 -spec lineages(Asker :: node(), [subject()]) -> #{subject() => lineage() | none | silent}.
 lineages(Asker, Subjects) ->
-    maps:from_list([{Subject, holt_store_check:lineage(Subject, Asker)} || Subject <- Subjects]).
+    maps:from_list([{Of, lineage(holt_store_server:find(Of), Asker)} || Of <- Subjects]).
+
+%% A peer that is no member has to ask again, since the member list may change.
+-spec lineage(holt_store_server:subscriber() | none, Asker :: node()) -> lineage() | none | silent.
+lineage(#{store_check := true, state := State} = Subscriber, Asker) ->
+    case lists:member(Asker, holt_store_check:peers(Subscriber)) of
+        true -> holt_store_lineage:lineage(State);
+        false -> silent
+    end;
+lineage(_NotCompared, _Asker) ->
+    none.
 
 %% @private
 %% The subjects may have several tables here, and one that hangs must not hide the others' results.
@@ -104,9 +118,10 @@ find(Asker, Subjects, Key) ->
     Passed = [
         {Subject, Lineage, Store}
      || {Subject, {_, _} = Lineage} <- maps:to_list(Lineages),
-        {ok, Store} <- [holt_store_check:store(Subject)]
+        Store <- [holt_store_server:store(Subject)],
+        Store =/= none
     ],
-    Table = fun({_, _, Store}) -> holt_entity_store:checker(Store) end,
+    Table = fun({_, _, Store}) -> holt_entity_store:monitor(Store) end,
     Groups = maps:values(maps:groups_from_list(Table, Passed)),
     Look = fun(Group) -> look(holt_entity_store:most_patient([S || {_, _, S} <- Group]), Key) end,
     Found = [

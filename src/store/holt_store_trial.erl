@@ -22,7 +22,7 @@
 -spec run([holt_entity_store:call(), ...]) -> [result(), ...].
 run([{Store, _} | _] = Refusals) ->
     {Saved, Deleted} =
-        case holt_store_evidence:takes_own_id(Store) of
+        case map_get(takes_own_id, holt_store_server:table(Store)) of
             true -> write(key(Store), Store);
             false -> {ok, ok}
         end,
@@ -62,8 +62,8 @@ perform(Operation, Arguments, Store) ->
 -spec report(Reason :: term(), result(), store()) -> result().
 report(Reason, Result, Store) ->
     case holt_store_error:judge_trial(Reason, Result) of
-        refused -> ok = holt_store_outage:failed(Store, entity, Reason, 0);
-        passed -> ok = holt_store_outage:succeeded(Store, entity);
+        refused -> ok = holt_store_status:note(Store, {failed, entity, Reason, 0});
+        passed -> ok = holt_store_status:note(Store, {succeeded, entity});
         _Neither -> ok
     end,
     Result.

@@ -164,7 +164,7 @@ results(Reason) -> {crashed, Reason}.
 note(Statement, {crashed, Reason}) ->
     note(Statement, [{unknown, Reason}]);
 note(#statement{store = Store, operation = Operation}, Results) ->
-    holt_store_evidence:note(Store, Operation, Results).
+    holt_store_status:note(Store, {statement, Operation, Results}).
 
 -spec step(holt_writer_core:event(), #data{}) -> #data{}.
 step(Event, #data{core = Core} = Data) ->

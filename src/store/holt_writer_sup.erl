@@ -66,8 +66,7 @@ init([]) ->
             holt_writer,
             holt_sqlite_connection,
             holt_poller,
-            holt_store_monitor,
-            holt_store_check,
+            holt_store_server,
             holt_entity_lease,
             holt_singleton_queue
         ]

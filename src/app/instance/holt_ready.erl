@@ -81,7 +81,7 @@ reasons(Options) ->
 
 -spec of_stores() -> [reason()].
 of_stores() ->
-    holt_entity_readiness:reasons() ++ holt_singleton_lease:not_ready().
+    holt_entity_host:not_ready() ++ holt_singleton_lease:not_ready().
 
 -spec reasons_of_running(options()) -> [reason()].
 reasons_of_running(#{members := Count} = Options) ->

@@ -62,7 +62,7 @@
     holt_sandbox_work,
     holt_signature,
     holt_store_error,
-    holt_store_evidence,
+    holt_store_status,
     holt_store_map_copies,
     holt_store_map_loads,
     holt_store_map_quorum,

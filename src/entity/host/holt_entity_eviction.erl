@@ -101,7 +101,8 @@ handle(_Other, Eviction) ->
 %% An entity that waits for a database in an outage would hold up the stop until it is killed.
 -spec abandon_jobs(eviction()) -> ok.
 abandon_jobs(#eviction{all = How, stopping = Stopping, config = #{store := Store} = Config}) ->
-    case How =/= stay andalso map_size(Stopping) > 0 andalso holt_store_monitor:is_needed(Config) of
+    IsStopping = How =/= stay andalso map_size(Stopping) > 0,
+    case IsStopping andalso holt_store_server:is_monitored(Config) of
         true -> holt_writer:abandon(Store);
         false -> ok
     end.

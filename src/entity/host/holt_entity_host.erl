@@ -8,10 +8,12 @@
 
 -behaviour(gen_server).
 
--export([passivate/2, note_drain/2, set_attributes/2]).
+-export([passivate/2, note_drain/2, set_attributes/2, not_ready/0]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(RETRY_MS, 100).
+%% A readiness check waits so long for the first checks of the stores.
+-define(CHECK_MS, 150).
 
 -type config() :: holt_entity_config:config().
 
@@ -49,6 +51,35 @@ set_attributes(#{host := Host, supervisor := Sup}, Attributes) ->
         exit:_NoHost -> holt_attributes:set(Sup, Attributes)
     end.
 
+%% @doc Returns the types that were never able to write, or have lost that while others have not,
+%% and those that have not passed the store check.
+-spec not_ready() -> [holt_cluster:not_ready()].
+not_ready() ->
+    Deadline = holt_deadline:new(?CHECK_MS),
+    [
+        {no_store, Type, Reason}
+     || #{name := Type} = Config <- holt_entity_config:hosted(),
+        Reason <- holt_deadline:poll(fun() -> faults(Config) end, Deadline, [why_late(Config)])
+    ].
+
+-spec faults(config()) -> [Reason :: term()] | again.
+faults(#{supervisor := Sup, host := Host, store := Store}) ->
+    Own = holt_attributes:status_of(Sup, node()),
+    case {Own, holt_store_status:verdict(Host), holt_store_status:status(Store)} of
+        {_, {_Verdict, Reason}, _} -> [Reason];
+        {able, passed, _} -> [];
+        {_, _, {error, Reason}} -> [Reason];
+        _AboutToChange -> again
+    end.
+
+-spec why_late(config()) -> not_checked | not_synchronized.
+why_late(#{store := Store, host := Host} = Config) ->
+    IsNew = holt_store_server:is_monitored(Config) andalso holt_store_status:status(Store) =:= none,
+    case IsNew orelse holt_store_status:verdict(Host) =:= pending of
+        true -> not_checked;
+        false -> not_synchronized
+    end.
+
 -spec start_link(config()) -> gen_server:start_ret().
 start_link(#{host := Host} = Config) ->
     gen_server:start_link({local, Host}, ?MODULE, Config, []).
@@ -60,12 +91,10 @@ init(Config) ->
     _ = process_flag(message_queue_data, off_heap),
     ok = holt_entity_gate:set(pending, Config),
     ok = holt_entity_code:load(),
-    ok = holt_store_check:subscribe(map_get(host, Config), Config),
-    IsMonitored = holt_store_monitor:is_needed(Config),
-    _ = IsMonitored andalso holt_store_monitor:subscribe(Config),
+    ok = holt_store_server:subscribe(map_get(host, Config), Config),
     Data = #data{
         config = Config,
-        hosting = holt_entity_hosting:new(IsMonitored),
+        hosting = holt_entity_hosting:new(holt_store_server:is_monitored(Config)),
         eviction = holt_entity_eviction:new(Config)
     },
     {ok, look(Data)}.
@@ -84,24 +113,21 @@ handle_call(_Request, _From, Data) ->
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
 handle_cast({passivate, Pid}, #data{eviction = Eviction} = Data) when node(Pid) =:= node() ->
     {noreply, Data#data{eviction = holt_entity_eviction:add(Pid, Eviction)}};
-handle_cast({has_database, _} = Event, Data) ->
-    {noreply, step(Event, look(Data))};
-handle_cast({ask_store_monitor, Ask}, #data{config = Config} = Data) ->
-    ok = holt_store_monitor:ask(Ask, Config),
+handle_cast({ask_store_monitor, {ask, _, _} = Ask}, #data{config = #{store := Store}} = Data) ->
+    ok = gen_server:cast(holt_entity_store:monitor(Store), Ask),
     {noreply, Data};
 handle_cast(_Message, Data) ->
     {noreply, Data}.
 
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
-handle_info(Change, Data) when Change =:= members; Change =:= holt_store_check ->
+handle_info(Change, Data) when Change =:= members; Change =:= {holt_store_server, unproven} ->
     {noreply, look(Data)};
-handle_info({holt_store_check, _Monitor, process, _, _Reason}, #data{config = Config} = Data) ->
-    ok = holt_store_check:subscribe(map_get(host, Config), Config),
-    {noreply, Data};
+handle_info({holt_store_server, Health}, Data) ->
+    {noreply, step({has_database, Health =:= able}, look(Data))};
 %% A restart of the holt application ends the claims for the lease too.
-handle_info({holt_store_monitor, _Monitor, process, _, _Reason}, #data{config = Config} = Data) ->
-    ok = holt_store_monitor:subscribe(Config),
+handle_info({holt_store_server, _Monitor, process, _, _Reason}, #data{config = Config} = Data) ->
+    ok = holt_store_server:subscribe(map_get(host, Config), Config),
     ok = holt_entity_lease:review(Config),
     {noreply, Data};
 handle_info({timeout, Timer, look}, #data{timer = Timer} = Data) ->
@@ -146,7 +172,7 @@ view(#{name := Type, supervisor := Sup, store := Store} = Config) ->
         incarnation => element(1, holt_nif:version(Type)),
         has_quorum => HasQuorum =:= true,
         is_restoring => is_restoring(Store),
-        rows => holt_store_check:verdict(map_get(host, Config)),
+        rows => holt_store_status:verdict(map_get(host, Config)),
         own => maps:get({Sup, node()}, Members, #{weight => 0, status => none}),
         given_weight => holt_attributes:given_weight(Sup),
         peers => maps:values(maps:remove({Sup, node()}, Members)),
@@ -223,8 +249,8 @@ effect({look, Ms}, #data{timer = Timer} = Data) ->
 %% A joiner's lack of the map is part of every deploy, and only that of a database is a problem.
 -spec report(holt_attributes:status(), config()) -> ok.
 report(Status, #{name := Type, store := Store}) ->
-    Key = {withheld, holt_store_outage:group(Store), Type},
-    case {Status, holt_store_evidence:last(Store)} of
+    Key = {withheld, holt_entity_store:group(Store), Type},
+    case {Status, holt_store_status:status(Store)} of
         {withheld, {error, Reason}} -> holt_conditions:hold(Key, Reason);
         _ -> holt_conditions:release(Key)
     end.

@@ -266,7 +266,7 @@ failure(Reason, Store) ->
         true ->
             unsupported;
         false ->
-            ok = holt_store_evidence:note(Store, renew, [{unknown, Reason}]),
+            ok = holt_store_status:note(Store, {statement, renew, [{unknown, Reason}]}),
             failed
     end.
 

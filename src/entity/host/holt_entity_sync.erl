@@ -22,7 +22,7 @@ run(#{name := Type, supervisor := Sup, store := Store} = Config, Sync) ->
     #{lost := Lost, is_new := IsNew, unchanged := Unchanged} = Sync,
     Map = holt_entity_store:map(Store),
     _ = IsNew andalso holt_causal:has_new_map() andalso holt_causal:await_restored(),
-    _Verdict = holt_store_check:await(map_get(host, Config), nodes()),
+    _Verdict = holt_store_status:await(map_get(host, Config), nodes()),
     ok = timer:sleep(minority_ms(Config, Lost)),
     ok = await_lost(Map, Lost),
     _Late = each(fun(Node) -> await_names(Type, Sup, Node) end, peers(Sup) -- Unchanged, ?NAMES_MS),

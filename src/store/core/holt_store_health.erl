@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Decides whether this node can write to a store, or has lost it while a peer has not.
-%% {@link holt_store_monitor} carries out the effects.
+%% {@link holt_store_server} carries out the effects.
 %%
 %% ```
 %%                one success            a peer has passed its checks
@@ -32,7 +32,7 @@
 %% waits, longer each time, since it may well fail again.
 -module(holt_store_health).
 
--export([new/1, step/3, verdict/1, is_in_doubt/1, question/1, awaits/1, timeout/2]).
+-export([new/1, step/3, verdict/1, status/2, is_in_doubt/1, question/1, awaits/1, timeout/2]).
 
 -export_type([health/0, verdict/0, event/0, effect/0, check_id/0, doubt_id/0, counts/0]).
 -export_type([question/0, awaited/0]).
@@ -125,6 +125,14 @@ new(Now) ->
 -spec verdict(health()) -> verdict().
 verdict(#health{verdict = Verdict}) ->
     Verdict.
+
+%% @doc Returns the status, given that of the last check.  A node can be lost although its checks
+%% can read, or before any of them has ended.
+-spec status(Last :: holt_store_status:status(), health()) -> holt_store_status:status().
+status(_Last, #health{verdict = able, doubt = none}) -> ok;
+status(ok, #health{verdict = lost, method = by_writes}) -> {error, writes_failed};
+status(ok, #health{verdict = lost}) -> {error, timeout};
+status(Last, _Health) -> Last.
 
 -spec is_in_doubt(health()) -> boolean().
 is_in_doubt(#health{doubt = Doubt}) ->

@@ -20,9 +20,10 @@
 %% is present finds the row.
 -module(holt_store_lineage).
 
--export([new/1, new/2, next/2, step/2, verdict/1, lineage/1, met/1, retry_ms/1]).
+-export([new/1, new/2, next/2, step/2, verdict/1, lasting_verdict/1]).
+-export([lineage/1, unmet/2, retry_ms/1]).
 
--export_type([state/0, lineage/0, verdict/0, work/0, event/0, answer/0]).
+-export_type([state/0, lineage/0, verdict/0, work/0, event/0, answer/0, table/0]).
 
 %% A node that waits for its store or its migration tries again sooner than one that only lacks
 %% evidence.  Each look at hidden rows may be an error in the database's log.
@@ -85,16 +86,24 @@ verdict(#state{table = {_FailedOrUnfit, _Reason} = Trouble}) -> Trouble;
 verdict(#state{own = new}) -> pending;
 verdict(#state{own = {passed, _}}) -> passed.
 
+%% @doc Returns the refusal that outlasts a restart, or else `passed'.
+-spec lasting_verdict(state()) -> verdict().
+lasting_verdict(#state{own = {refused, Node}}) -> {refused, {other_rows, Node}};
+lasting_verdict(_State) -> passed.
+
 %% @doc Returns what this node answers its peers.
 -spec lineage(state()) -> lineage() | none.
 lineage(#state{own = {passed, Lineage}}) -> Lineage;
 lineage(_NewOrRefused) -> none.
 
-%% @doc Returns the peers that have had their say since they connected.  Requests wait for that,
-%% but not for a retry.
--spec met(state()) -> [node()].
-met(#state{met = Met}) ->
-    Met.
+%% @doc Returns those of the nodes that have not had their say since they connected.  Requests wait
+%% for that, but not for a retry.
+-spec unmet([node()], state()) -> [node()].
+unmet(Nodes, #state{met = Met} = State) ->
+    case verdict(State) of
+        passed -> Nodes -- Met;
+        _NotServing -> []
+    end.
 
 %% @doc Returns the next work, given the connected nodes that may be members.
 -spec next([node()], state()) -> work().

@@ -1,13 +1,33 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc The statements of {@link holt_store_check}.  They are rare, and so are not kept prepared.
+%% @doc The statements of {@link holt_store_server}.  Only the health checks are kept prepared.
 -module(holt_postgres_probe).
 
--export([survey/1, put/2, find/2, delete/2]).
+-export([check/2, survey/1, put/2, find/2, delete/2]).
 
 -define(KIND, <<"$holt_probes">>).
 
 -type handle() :: holt_postgres_query:handle().
+
+%% @doc Asks whether this node may write to the table, and writes nothing.
+%%
+%% The usual check takes no lock, so it neither waits for a `CREATE INDEX' nor holds a connection
+%% meanwhile.  A new node also runs an update of no row, which does wait: it must not take entities
+%% that it cannot load.
+-spec check(handle(), holt_store_health:question()) -> ok | {error, term()}.
+check(Handle, Question) ->
+    case may_write(holt_postgres_query:run(Handle, check, []), Handle) of
+        ok when Question =:= first ->
+            may_write(holt_postgres_query:run(Handle, write_check, []), Handle);
+        Result ->
+            Result
+    end.
+
+-spec may_write(holt_postgres_query:result(), handle()) -> ok | {error, term()}.
+may_write({ok, [[0, 1]]}, _Handle) -> ok;
+may_write({ok, [[0, 0 | _]]}, #{table := Table}) -> {error, {no_privilege, Table}};
+may_write({ok, [[1, _ | _]]}, _Handle) -> {error, read_only};
+may_write(Other, _Handle) -> holt_postgres_query:failure(Other).
 
 %% @doc Reads the catalog, and takes no lock on the table.
 -spec survey(handle()) -> {ok, holt_store_features:survey()} | {error, term()}.
@@ -20,14 +40,10 @@ survey(#{table := Table, quoted_table := Quoted} = Handle) ->
         " row_security_active(id)::int::bigint FROM CAST($1::text::regclass AS oid) AS id"
     ],
     case send(Handle, Sql, [Quoted]) of
-        {ok, [[1, _, _, _]]} ->
-            {error, read_only};
-        {ok, [[0, 0, _, _]]} ->
-            {error, {no_privilege, Table}};
         {ok, [[0, 1, Version, Security]]} ->
             {ok, #{table => Table, version => Version, has_row_security => Security =:= 1}};
         Other ->
-            holt_postgres_query:failure(Other)
+            {error, _} = may_write(Other, Handle)
     end.
 
 %% @doc Stores a probe.  A table that is partitioned by kind, or has a policy for each, may serve

@@ -340,7 +340,7 @@ no_turn_begins_while_the_store_fails(_Config) ->
     put(holt_entity_context_SUITE, change),
     ?assertExit({{store_error, _}, _}, call(a, {add, n})),
     ?assertMatch({change, #{result := {error, {store_error, _}}}}, received(saved)),
-    await_equal({error, read_only}, fun() -> holt_store_evidence:last(map_get(store, Type)) end),
+    await_equal({error, read_only}, fun() -> holt_store_status:status(map_get(store, Type)) end),
     First ! go,
     wait_until(fun() -> not is_process_alive(First) end),
     _ = sys:get_state(map_get(places, Type)),

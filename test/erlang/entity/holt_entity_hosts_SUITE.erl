@@ -279,7 +279,7 @@ unconnected_node_leaves_the_alarms_to_the_cluster(Config) ->
     wait_until(fun() -> counted(Console) > 0 end, ?WAIT_MS),
     {ok, _} = holt_ct_postgres:sql(proplists:get_value(db, Config), Expire),
     ok = call(Console, holt_ct_postgres, fault, [none]),
-    Finding = fun() -> holt_store_evidence:last(map_get(store, holt_entity_config:find(?E))) end,
+    Finding = fun() -> holt_store_status:status(map_get(store, holt_entity_config:find(?E))) end,
     wait_until(fun() -> call(Console, Finding) =:= ok end, ?WAIT_MS),
     ok = call(A, holt_ct_postgres, fault, [none]),
     await_alarms(A, Ids, 2),

@@ -79,9 +79,9 @@ old_table_fails_only_the_index(Config) ->
     ?assertNotEqual(nomatch, string:find(holt_entity_store:explain(Reason), "from => 1")),
     ?assertEqual({20, 0}, {holt_entity:count(holt_ct_entity), holt_entity:count(?LOT)}),
     ?assertMatch({[{1, #{n := 1}} | _], none}, holt_entity:list(holt_ct_entity, [states])),
-    holt_ct:await_equal([{no_store, ?LOT, Reason}], fun holt_entity_readiness:reasons/0),
+    holt_ct:await_equal([{no_store, ?LOT, Reason}], fun holt_entity_host:not_ready/0),
     holt_ct_lots:migrate(Config, holt_store_postgres:schema(#{from => 1, version => 2})),
-    holt_ct:await_equal([], fun holt_entity_readiness:reasons/0).
+    holt_ct:await_equal([], fun holt_entity_host:not_ready/0).
 
 types_share_a_statement_with_fields(Config) ->
     Index = fun(Id) -> [#{id => Id, fields => #{<<"v">> => Id}}] end,

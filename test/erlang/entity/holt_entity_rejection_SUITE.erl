@@ -174,7 +174,7 @@ row_that_cannot_be_loaded_is_no_outage(Config) ->
     refuse(Trigger, "P0001", Config),
     cast(tenant, {add, n}),
     ?assertMatch([{failed, {store_error, [_ | _]}}], results([async(tenant, get, ?RETRY)])),
-    ?assertNot(holt_store_outage:is_known(holt_ct_writer:store())),
+    ?assertNot(holt_store_status:is_in_outage(holt_ct_writer:store())),
     {ok, _} = sql(Config, <<"DROP TRIGGER refusal ON holt_store">>),
     ?assertEqual(#{n => 2}, call(tenant, get)).
 

@@ -140,7 +140,7 @@ only_requests_of_a_newcomer_wait_for_the_check(Config) ->
     #{nodes := [A], cluster := Cluster} = cluster(1, children(Config, holt_store, #{})),
     ?assertEqual([1], add(A, ?IDS)),
     #{store := Store} = call(A, holt_entity_config, find, [?E]),
-    Server = call(A, erlang, whereis, [holt_entity_store:checker(Store)]),
+    Server = call(A, erlang, whereis, [holt_entity_store:monitor(Store)]),
     ok = call(A, sys, suspend, [Server]),
     New = holt_test:add_node(Cluster),
     await_equal(2, fun() -> length(call(A, holt_nif, members, [?E])) end),
@@ -218,7 +218,7 @@ probe_that_a_failover_has_lost_is_no_evidence(Config) ->
     ok = call(A, ?MODULE, before_probes, [Lose]),
     New = holt_test:add_node(Cluster),
     #{host := Host} = call(New, holt_entity_config, find, [?E]),
-    await_equal({failed, not_checked}, fun() -> call(New, holt_store_check, verdict, [Host]) end),
+    await_equal({failed, not_checked}, fun() -> call(New, holt_store_status, verdict, [Host]) end),
     ok = call(A, holt_ct_postgres, fault, [none]),
     await_readiness(ok, New).
 
@@ -234,7 +234,7 @@ nodes_that_boot_at_once_agree(Config) ->
     #{nodes := Nodes} = cluster(3, children(Config, holt_store, #{}) ++ Types),
     [await_readiness(ok, Node) || Node <- Nodes],
     #{host := Host} = call(hd(Nodes), holt_entity_config, find, [?E]),
-    Lineage = fun(Node) -> call(Node, holt_store_check, lineage, [Host, hd(Nodes -- [Node])]) end,
+    Lineage = fun(At) -> call(At, holt_store_probe, lineages, [hd(Nodes -- [At]), [Host]]) end,
     await_equal(1, fun() -> length(lists:usort(lists:map(Lineage, Nodes))) end),
     Probes = fun() -> sql(Config, "SELECT key FROM holt_store WHERE kind = '$holt_probes'") end,
     await_equal([], Probes).

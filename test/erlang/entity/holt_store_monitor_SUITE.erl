@@ -189,7 +189,7 @@ store_may_refuse_the_id_of_the_checks(_Config) ->
      || {Type, Answer} <- Answers
     ],
     Failing = fun() ->
-        Reasons = call(A, holt_entity_readiness, reasons, []),
+        Reasons = call(A, holt_entity_host, not_ready, []),
         lists:sort([Type || {no_store, Type, Why} <- Reasons, Why =/= not_checked])
     end,
     holt_ct:await_equal(lists:sort(Types), Failing),

@@ -1,5 +1,5 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc The simulator's monitors of the database, in the place of holt_store_monitor.  A node that
+%% @doc The simulator's monitors of the database, in the place of holt_store_server.  A node that
 %% has lost the database gives up its entities and alarms.
 -module(holt_sim_monitor).
 
