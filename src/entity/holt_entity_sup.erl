@@ -55,12 +55,14 @@ warn_of_forgotten_stores(Starting) ->
 
 -spec children(IsHosting :: boolean(), holt_entity_config:config()) -> [supervisor:child_spec()].
 children(false, #{store := Store, names := Names} = Config) ->
-    holt_entity_store:replica_specs(Store) ++ [names_spec(Names), drain_spec(Config)];
+    holt_entity_store:replica_specs(Store) ++ holt_entity_lost_states:child_specs(Config) ++
+        [names_spec(Names), drain_spec(Config)];
 children(true, #{store := Store, names := Names} = Config) ->
     Host = #{id => host, start => {holt_entity_host, start_link, [Config]}, shutdown => infinity},
     Own = [names_spec(Names), Host, drain_spec(Config) | holt_entity_alarms:child_specs(Config)],
     Shared = holt_entity_store:child_specs(Store) ++ holt_entity_places:child_specs(Config),
-    Shared ++ [holt_entity_relup:child_spec(Config) | Own].
+    Shared ++ holt_entity_lost_states:child_specs(Config) ++
+        [holt_entity_relup:child_spec(Config) | Own].
 
 -spec drain_spec(holt_entity_config:config()) -> supervisor:child_spec().
 drain_spec(Config) ->

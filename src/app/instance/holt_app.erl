@@ -89,6 +89,7 @@ prep_stop(State) ->
     %% A child may write to any instance while it stops.
     ok = each_instance(fun(Name) -> holt_entity_children:hand_over(Name, evacuate) end),
     ok = each_instance(fun(Name) -> holt_causal:flush(Name, pause) end),
+    ok = holt_entity_lost_states:report(),
     ok = each_instance(fun holt_replica:pause/1),
     ok = holt_goodbye:finish(),
     State.
