@@ -15,7 +15,7 @@ defmodule Holt.GuideTest do
   @run_by_driver_tests ~w(sandbox pgo epgsql phoenix)
   @run_by_query_test ~w(query_migration query_module query_calls query_join)
   @run_by_tutorial_test ~w(tutorial)
-  @run_here ~w(elixir start before after config)
+  @run_here ~w(file_store elixir start before after config)
 
   for page <- pages(),
       {language, blocks} <- Enum.group_by(blocks(page, nil), & &1.language) do
@@ -36,6 +36,20 @@ defmodule Holt.GuideTest do
     markers = for page <- pages(), block <- blocks(page), block.marker, do: block.marker
     run = @run_by_projects ++ @run_by_entity_test ++ @run_by_driver_tests ++ @run_here
     assert MapSet.new(markers) == MapSet.new(run ++ @run_by_query_test ++ @run_by_tutorial_test)
+  end
+
+  test "the README's counter survives a kill of its only node" do
+    dir = Path.join(System.tmp_dir!(), "holt-readme-#{System.pid()}")
+    File.mkdir!(dir)
+    on_exit(fn -> File.rm_rf!(dir) end)
+    [%{code: code}] = blocks("README.md", "file_store")
+
+    for count <- [1, 2] do
+      %{nodes: [node]} = start_shells(1, [])
+      :ok = Holt.Test.call(node, File, :cd!, [dir])
+      assert paste(node, code) == count
+      :ok = Holt.Test.kill(node)
+    end
   end
 
   test "the README's cart keeps its item when its node is killed" do
@@ -92,9 +106,9 @@ defmodule Holt.GuideTest do
     end
   end
 
-  defp start_shells(options) do
+  defp start_shells(count \\ 2, options) do
     defaults = [applications: [:elixir], prevent_overlapping_partitions: true]
-    cluster = Holt.Test.start_cluster(2, options ++ defaults)
+    cluster = Holt.Test.start_cluster(count, options ++ defaults)
 
     for node <- cluster.nodes do
       {:ok, _} = Holt.Test.call(node, Agent, :start, [Map, :new, [], [name: :shell]])
