@@ -5,7 +5,9 @@
 -export([main/1]).
 
 %% All who can be compared with, as far as they are there.
--define(OTHERS, [elixir, syn, gproc, horde, swarm, tracker, group, delta_crdt, libring, postgrex]).
+-define(OTHERS, [
+    elixir, syn, gproc, horde, swarm, tracker, group, delta_crdt, libring, postgrex, exqlite
+]).
 
 %% @doc `main([WorkFolder, EbinFolder, Commit, Rounds | Sections])'.
 -spec main([string()]) -> no_return().
@@ -72,6 +74,9 @@ section(entities, Setup, Rounds) -> bench_entities:section(Setup, Rounds);
 section(index, Setup, Rounds) -> bench_queries:section(index, Setup, Rounds);
 section(pages, Setup, Rounds) -> bench_queries:section(pages, Setup, Rounds);
 section(alarms, Setup, Rounds) -> bench_queries:section(alarms, Setup, Rounds);
+section(sqlite, Setup, Rounds) -> bench_sqlite:section(saves, Setup, Rounds);
+section(sqlite_pages, Setup, Rounds) -> bench_sqlite:section(pages, Setup, Rounds);
+section(copy, Setup, Rounds) -> bench_sqlite:section(copy, Setup, Rounds);
 section(application, Setup, Rounds) -> bench_application:section(Setup, Rounds);
 section(many_entities, Setup, Rounds) -> bench_many_entities:section(Setup, Rounds);
 section(crdt, Setup, Rounds) -> bench_crdt:section(Setup, Rounds);

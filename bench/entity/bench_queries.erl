@@ -5,7 +5,7 @@
 %% On the conductor
 -export([section/3]).
 %% On a node
--export([open/3, run/2]).
+-export([open/3, run/2, time_page/2]).
 
 -type section() :: index | pages | alarms.
 
@@ -96,7 +96,12 @@ run(read, Id) ->
     warmed(1, 50000, fun(_) -> call(Id, read) end);
 run(Page, Table) ->
     start(Table, true),
-    Options = page(Page, map_get(Table, #{small => 1000, large => 100000})),
+    time_page(Page, map_get(Table, #{small => 1000, large => 100000})).
+
+%% @doc Returns the nanoseconds per page, of lots that have so many different prices.
+-spec time_page(first_page | middle_page, Prices :: pos_integer()) -> float().
+time_page(Page, Prices) ->
+    Options = page(Page, Prices),
     warmed(1, 100, fun(_) -> {[{_, _} | _], <<_/binary>>} = holt_entity:list(?TYPE, Options) end).
 
 page(first_page, _Prices) ->
