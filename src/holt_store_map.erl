@@ -21,7 +21,7 @@
 -behaviour(holt_store).
 
 -export([init/2, child_specs/1, acquire/3, save/5, renew/4, delete/3, due/4, release/1]).
--export([list/3, peek/2, rows/3, classify/2, holt_features/1, start_link/1]).
+-export([list/3, peek/2, rows/3, peek_keys/3, classify/2, holt_features/1, start_link/1]).
 
 %% An entry is `Key => {Token, Due, Data}'.  Each save issues a new token, so a copy is fenced as
 %% soon as another copy's write has reached its node.
@@ -73,6 +73,7 @@ holt_features(#{name := Name}) ->
         row_bytes_max => 16000000,
         replica => Name,
         scan => fun ?MODULE:rows/3,
+        peek_keys => fun ?MODULE:peek_keys/3,
         is_complete => fun holt_store_map_peers:is_complete/1,
         await_late_writes => fun holt_store_map_copies:await_findable/2
     }.
@@ -253,12 +254,18 @@ due(#{conflicts := Conflicts}, Now, After, Max) ->
 %% @private
 -spec list(handle(), holt_store:key(), pos_integer()) ->
     {ok, [{holt_store:key(), holt_store:due()}]} | {error, term()}.
-list(#{conflicts := Conflicts} = Handle, After, Max) ->
-    Read = fun(Index) -> holt_store_map_index:list(After, Max, Index) end,
+list(Handle, After, Max) ->
     case await_complete(Handle) of
-        ok -> {ok, holt_store_map_conflicts:read_index(Conflicts, Read)};
+        ok -> peek_keys(Handle, After, Max);
         Error -> Error
     end.
+
+%% @private
+-spec peek_keys(handle(), holt_store:key(), pos_integer()) ->
+    {ok, [{holt_store:key(), holt_store:due()}]}.
+peek_keys(#{conflicts := Conflicts}, After, Max) ->
+    Read = fun(Index) -> holt_store_map_index:list(After, Max, Index) end,
+    {ok, holt_store_map_conflicts:read_index(Conflicts, Read)}.
 
 %% @private
 %% Is {@link list/3} with the data.  A row that was deleted in between has none.

@@ -43,7 +43,7 @@ refused({Group, Why}, Names) ->
         key := {store_check_failed, Group, Why},
         message => [
             ["this node has failed its store check for ", holt_problem_text:instances(Names)],
-            [", and is not ready: ", holt_entity_store:explain(Why)]
+            [", and is not ready: ", holt_store_status:explain(Why)]
         ],
         ending => ["this node's check of its store ", name(Group), " no longer finds that fault"],
         metadata => #{reason => Why}

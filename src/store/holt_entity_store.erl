@@ -408,8 +408,19 @@ explain({other_rows, Node}) ->
         ["this node has another database or table than ", atom_to_list(Node), ", which did not"],
         " find a row that this node had written; correct this node's database settings and restart",
         [" it; if those of ", atom_to_list(Node), " are wrong, stop it and restart this node;"],
-        " for a deliberate move,",
-        " set the option store_check to false"
+        [" to move the states to this node's store, run ", copy_all(), " on that node;"],
+        " if you have moved them yourself, set the option store_check to false"
+    ];
+explain({peer_has_map, Node}) ->
+    [
+        [atom_to_list(Node), " keeps its states in the map, and this node's database lacks them;"],
+        [" run ", copy_all(), " on that node to move them; if it runs holt 0.7.0, first deploy"],
+        " this release with the map; to discard the states, set the option store_check to false"
+    ];
+explain({peer_has_database, Node}) ->
+    [
+        [atom_to_list(Node), " keeps these states in a database, and this node has the map;"],
+        " restart this node with that store, or stop it if that node replaces it"
     ];
 explain({rows_hidden, Table}) ->
     [
@@ -473,6 +484,10 @@ explain(#{'__exception__' := true, '__struct__' := Error, message := Text}) when
     [Text, " (", holt_error:name(Error), ")"];
 explain(Reason) ->
     holt_error:show(Reason, 20).
+
+-spec copy_all() -> unicode:chardata().
+copy_all() ->
+    holt_syntax:hint("holt_entity:copy_all/2", "Holt.Entity.copy_all/2").
 
 %% @doc Has the copies on this node check their tokens for a while.
 -spec doubt_tokens(store()) -> ok.

@@ -10,6 +10,7 @@
 
 -define(ASK_MS, 1000).
 -define(FIRST_ASK_MS, 5000).
+-define(EACH_MS, 60000).
 
 -type subscriber() :: holt_store_server:subscriber().
 
@@ -18,12 +19,14 @@
 perform(Work, Group) when Work =:= found; Work =:= promote ->
     [Work || _ <- Group];
 perform(survey, Group) ->
-    Survey = holt_entity_store:survey(most_patient(Group)),
-    [{surveyed, fitness(Survey, Subscriber)} || Subscriber <- Group];
+    [{surveyed, Table} || Table <- survey(Group)];
 perform({ask, Nodes}, Group) ->
     Ms = lists:max(lists:map(fun ask_ms/1, Group)),
-    Answers = holt_store_probe:ask(Nodes, subjects(Group), Ms),
-    [{asked, map_get(Subject, Answers)} || Subject <- subjects(Group)];
+    [{asked, Answers} || Answers <- holt_store_probe:ask(Nodes, Group, Ms)];
+perform({weigh, Nodes}, Group) ->
+    Ask = fun(Subscriber) -> holt_store_stance:ask(Nodes, Subscriber) end,
+    Stances = each(Ask, Group, [{Node, silent} || Node <- Nodes]),
+    [{weighed, HasRows, OfPeers} || {HasRows, OfPeers} <- lists:zip(have_rows(Group), Stances)];
 perform({compare, Nodes}, Group) ->
     case holt_store_probe:compare(most_patient(Group), Nodes, subjects(Group)) of
         {error, Reason} -> [{compared, {error, Reason}} || _ <- Group];
@@ -32,11 +35,48 @@ perform({compare, Nodes}, Group) ->
 
 %% A new node can wait for a busy peer.  One that has passed holds up its activations meanwhile.
 -spec ask_ms(subscriber()) -> pos_integer().
-ask_ms(Subscriber) ->
-    case lineage(Subscriber) of
-        none -> ?FIRST_ASK_MS;
-        _Passed -> ?ASK_MS
+ask_ms(#{side := Side, state := State}) ->
+    case {Side, holt_store_lineage:verdict(State)} of
+        {database, pending} -> ?FIRST_ASK_MS;
+        _ -> ?ASK_MS
     end.
+
+%% The rows of an incomplete copy do not count.  A copy marks the table before its first row, and
+%% may have done so since the last survey, so another one follows the look at the rows.
+-spec have_rows([subscriber(), ...]) -> [holt_store_mix:rows()].
+have_rows([#{side := map} | _] = Group) ->
+    [unknown || _ <- Group];
+have_rows(Group) ->
+    Found = each(fun(#{store := Store}) -> holt_store_stance:has_rows(Store) end, Group, unknown),
+    Judge = fun
+        (HasRows, ok) -> HasRows;
+        (_HasRows, _Trouble) -> unknown
+    end,
+    lists:zipwith(Judge, Found, survey(Group)).
+
+-spec survey([subscriber(), ...]) -> [holt_store_lineage:table()].
+survey(Group) ->
+    Survey = holt_entity_store:survey(most_patient(Group)),
+    Table = fun(Subscriber) -> unless_closed(fitness(Survey, Subscriber), Subscriber) end,
+    each(Table, Group, {failed, timeout}).
+
+%% A store or a peer that hangs costs one time limit, and not one for each subject.
+-spec each(fun((subscriber()) -> Result), [subscriber()], IfFailed :: Result) -> [Result].
+each(Run, Group, IfFailed) ->
+    Result = fun
+        ({_Subscriber, {error, _}}) -> IfFailed;
+        ({_Subscriber, Returned}) -> Returned
+    end,
+    lists:map(Result, holt_parallel:map(Run, Group, ?EACH_MS)).
+
+-spec unless_closed(Table, subscriber()) -> Table when Table :: holt_store_lineage:table().
+unless_closed(ok, #{supervisor := _, name := Type, store := Store}) ->
+    case holt_copy_marks:check(Type, Store) of
+        {error, Reason} -> {failed, Reason};
+        OpenOrClosed -> OpenOrClosed
+    end;
+unless_closed(Table, _Subscriber) ->
+    Table.
 
 -spec fitness({ok, Survey :: map()} | {error, term()}, subscriber()) -> holt_store_lineage:table().
 fitness({ok, #{version := 1, table := Table}}, #{index := true}) ->
@@ -60,9 +100,9 @@ subjects(Group) ->
 most_patient(Group) ->
     holt_entity_store:most_patient([Store || #{store := Store} <- Group]).
 
--spec lineage(subscriber()) -> holt_store_lineage:lineage() | none.
-lineage(#{state := State}) ->
-    holt_store_lineage:lineage(State).
+-spec standing(subscriber()) -> holt_store_lineage:standing().
+standing(#{state := State}) ->
+    holt_store_lineage:standing(State).
 
 %% @doc Returns the nodes to compare with.  A new node must not pass before its instance has met the
 %% members, so this goes by connections.
@@ -80,12 +120,15 @@ peers(#{store_check := IsChecked, name := Instance}) ->
 %% @doc Sends the lineages that have changed, without blocking.  A peer that disconnects asks anew.
 -spec announce([{Before :: subscriber(), After :: subscriber()}]) -> ok.
 announce(Subscribers) ->
-    Changed = [After || {Before, After} <- Subscribers, lineage(After) =/= lineage(Before)],
+    Changed = [
+        After
+     || {Before, #{side := database} = After} <- Subscribers, standing(After) =/= standing(Before)
+    ],
     case lists:usort(lists:flatmap(fun peers/1, Changed)) of
         [] ->
             ok;
         Nodes ->
-            Said = [{Subject, lineage(One)} || #{subject := Subject} = One <- Changed],
+            Said = [{Subject, standing(One)} || #{subject := Subject} = One <- Changed],
             Ms = holt_deadline:timeout_ms(infinity),
             Run = fun() -> holt_remote:multicall(Nodes, ?MODULE, announced, [node(), Said], Ms) end,
             _ = spawn(Run),
@@ -97,9 +140,9 @@ announce(Subscribers) ->
 -spec announced(node(), [{holt_store_status:subject(), Lineage :: term()}]) -> ok.
 announced(Node, Lineages) ->
     _ = [
-        gen_server:cast(Server, {forget, whereis(Subject), Node})
+        holt_store_server:inform(Subject, {forget, Node})
      || {Subject, Lineage} <- Lineages,
-        #{server := Server} = Subscriber <- [holt_store_server:find(Subject)],
-        Lineage =/= lineage(Subscriber)
+        #{side := Side} = Subscriber <- [holt_store_server:find(Subject)],
+        Side =:= map orelse Lineage =/= standing(Subscriber)
     ],
     ok.

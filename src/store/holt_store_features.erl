@@ -34,6 +34,8 @@
     %% The store takes the rows of holt_store_trial.
     trial => true,
 
+    %% The fix for a node that has other rows than its peers.
+    other_rows_hint => binary(),
     check => fun((handle(), holt_store_health:question()) -> done()),
     survey => fun((handle()) -> result(survey())),
     check_policy => fun((handle()) -> done()),
@@ -75,6 +77,8 @@
     %% The rows are in this instance on each node, which needs no connection and has no index.
     replica => atom(),
     scan => fun((handle(), holt_store:key(), pos_integer()) -> result([holt_store:row()])),
+    %% `list/3' that does not wait until the replica is complete.
+    peek_keys => fun((handle(), holt_store:key(), pos_integer()) -> result(list())),
     is_complete => fun((handle()) -> boolean()),
     await_late_writes => fun((handle(), Ms :: non_neg_integer()) -> done())
 }.

@@ -9,26 +9,54 @@
 
 -export([is_offered/1, ask/3, compare/3]).
 %% For other nodes
--export([lineages/2, find/3]).
+-export([standings/3, stance/3, lineages/2, find/3]).
 
 %% A peer whose store hangs delays a deploy for no longer than this.
 -define(FIND_MS, 5000).
 -define(LOOK_MS, 4000).
 
+-define(OF_MAP, {-(1 bsl 59), map}).
+
 -type subject() :: holt_store_status:subject().
 -type store() :: holt_entity_store:store().
 -type lineage() :: holt_store_lineage:lineage().
+-type standing() :: holt_store_lineage:standing().
+-type subscriber() :: holt_store_server:subscriber().
 -type answers(Answer) :: #{subject() => [{node(), Answer}]}.
 
 -spec is_offered(store()) -> boolean().
 is_offered(Store) ->
     holt_entity_store:offers([{put_probe, 2}, {find_probe, 2}, {delete_probe, 2}], Store) =:= ok.
 
-%% @doc Returns the lineages of peers.
--spec ask([node()], [subject()], Ms :: pos_integer()) -> answers(lineage() | none | silent).
-ask(Nodes, Subjects, Ms) ->
-    Replies = holt_remote:multicall(Nodes, ?MODULE, lineages, [node(), Subjects], Ms),
-    by_subject(fun as_lineage/1, Subjects, Replies).
+%% @doc Returns the standings of peers, for each subscriber.
+-spec ask([node()], [subscriber(), ...], Ms :: pos_integer()) -> [[{node(), standing()}]].
+ask(Nodes, [#{side := Side} | _] = Group, Ms) ->
+    Subjects = [Subject || #{subject := Subject} <- Group],
+    Replies = holt_remote:multicall(Nodes, ?MODULE, standings, [node(), Side, Subjects], Ms),
+    Older = [Node || {Node, {error, {failed, {exception, undef, _}}}} <- Replies],
+    OfOlder = holt_remote:multicall(Older, ?MODULE, lineages, [node(), Subjects], Ms),
+    Standing = fun({Node, Reply}, #{subject := Subject} = Subscriber) ->
+        case proplists:get_value(Node, OfOlder, Reply) of
+            {ok, _} = Lineages when Lineages =/= Reply ->
+                {Node, of_older(as_standing(said(Subject, Lineages)), Node, Subscriber)};
+            Other ->
+                {Node, as_standing(said(Subject, Other))}
+        end
+    end,
+    [[Standing(Reply, Subscriber) || Reply <- Replies] || Subscriber <- Group].
+
+%% In 0.7.0 only a database has a lineage, and a map answers like a node without the type.
+-spec of_older(standing(), node(), subscriber()) -> standing().
+of_older({_, _}, _Node, #{side := map}) ->
+    mixed;
+of_older(none, Node, #{side := database, supervisor := _} = Subscriber) ->
+    case holt_store_stance:is_older_map(Node, Subscriber) of
+        true -> mixed;
+        false -> none;
+        unknown -> silent
+    end;
+of_older(Standing, _Node, _Subscriber) ->
+    Standing.
 
 %% @doc Has peers look for a new probe.  The subjects share one table on this node.
 -spec compare(store(), [node()], [subject()]) ->
@@ -39,7 +67,7 @@ compare(Store, Nodes, Subjects) ->
         ok ->
             Arguments = [node(), Subjects, Key],
             Replies = holt_remote:multicall(Nodes, ?MODULE, find, Arguments, ?FIND_MS),
-            Result = confirm(by_subject(fun as_answer/1, Subjects, Replies), Store, Key),
+            Result = confirm(by_subject(Subjects, Replies), Store, Key),
             _OkOrLeftBehind = holt_entity_store:call(Store, delete_probe, [Key]),
             Result;
         {error, unsupported} ->
@@ -68,10 +96,10 @@ look(Store, Key) ->
         {error, Reason} -> {error, Reason}
     end.
 
--spec by_subject(fun((term()) -> Answer), [subject()], [{node(), holt_remote:answer()}]) ->
-    answers(Answer).
-by_subject(Check, Subjects, Replies) ->
-    Of = fun(Subject) -> [{Node, Check(said(Subject, Reply))} || {Node, Reply} <- Replies] end,
+-spec by_subject([subject()], [{node(), holt_remote:answer()}]) ->
+    answers(holt_store_lineage:answer()).
+by_subject(Subjects, Replies) ->
+    Of = fun(Subject) -> [{Node, as_answer(said(Subject, Reply))} || {Node, Reply} <- Replies] end,
     maps:from_list([{Subject, Of(Subject)} || Subject <- Subjects]).
 
 %% The call fails on a node without holt, or with a refused release.
@@ -80,10 +108,11 @@ said(Subject, {ok, #{} = Reply}) -> maps:get(Subject, Reply, none);
 said(_Subject, {error, {failed, _}}) -> none;
 said(_Subject, _NoAnswer) -> silent.
 
--spec as_lineage(term()) -> lineage() | none | silent.
-as_lineage({Ms, _Founder} = Lineage) when is_integer(Ms) -> Lineage;
-as_lineage(none) -> none;
-as_lineage(_Other) -> silent.
+-spec as_standing(term()) -> standing().
+as_standing({Ms, _Founder} = Lineage) when is_integer(Ms) -> Lineage;
+as_standing({closed, _Why} = Closed) -> Closed;
+as_standing(Word) when Word =:= none; Word =:= mixed -> Word;
+as_standing(_Other) -> silent.
 
 -spec as_answer(term()) -> holt_store_lineage:answer().
 as_answer({same, {Ms, _}} = Answer) when is_integer(Ms) -> Answer;
@@ -96,19 +125,54 @@ as_answer(_Error) -> silent.
 %% On the peer
 
 %% @private
+-spec standings(Asker :: node(), holt_store_mix:side(), [subject()]) -> #{subject() => standing()}.
+standings(Asker, Side, Subjects) ->
+    maps:from_list([{Subject, standing(Subject, Asker, Side)} || Subject <- Subjects]).
+
+%% A peer that is no member has to ask again, since the member list may change.  A mixed one may
+%% have started its type since this node asked it.
+-spec standing(subject(), Asker :: node(), holt_store_mix:side()) -> standing().
+standing(Subject, Asker, Side) ->
+    case holt_store_server:find(Subject) of
+        #{store_check := true, side := Own, state := State} = Subscriber ->
+            case lists:member(Asker, holt_store_check:peers(Subscriber)) of
+                false ->
+                    silent;
+                true when Own =:= Side ->
+                    holt_store_lineage:standing(State);
+                true ->
+                    ok = holt_store_server:inform(Subject, {asked, [{Asker, mixed}]}),
+                    mixed
+            end;
+        _NotCompared ->
+            none
+    end.
+
+%% @private
+-spec stance(Asker :: node(), holt_store_mix:side(), subject()) -> holt_store_stance:answer().
+stance(Asker, Side, Subject) ->
+    holt_store_stance:answer(Asker, Side, Subject).
+
+%% @private
+%% A node of 0.7.0 asks this.  To refuse it, a map shows the oldest lineage and misses its probe.
 -spec lineages(Asker :: node(), [subject()]) -> #{subject() => lineage() | none | silent}.
 lineages(Asker, Subjects) ->
-    maps:from_list([{Of, lineage(holt_store_server:find(Of), Asker)} || Of <- Subjects]).
+    Lineage = fun
+        (Subject, mixed) -> lineage_of_map(Asker, holt_store_server:find(Subject));
+        (_Subject, {closed, _Why}) -> none;
+        (_Subject, Standing) -> Standing
+    end,
+    maps:map(Lineage, standings(Asker, database, Subjects)).
 
-%% A peer that is no member has to ask again, since the member list may change.
--spec lineage(holt_store_server:subscriber() | none, Asker :: node()) -> lineage() | none | silent.
-lineage(#{store_check := true, state := State} = Subscriber, Asker) ->
-    case lists:member(Asker, holt_store_check:peers(Subscriber)) of
-        true -> holt_store_lineage:lineage(State);
-        false -> silent
-    end;
-lineage(_NotCompared, _Asker) ->
-    none.
+-spec lineage_of_map(Asker :: node(), subscriber() | none) -> lineage() | none | silent.
+lineage_of_map(_Asker, none) ->
+    none;
+lineage_of_map(Asker, Subscriber) ->
+    case holt_store_stance:of_older_database(Asker, Subscriber) of
+        is_refused -> ?OF_MAP;
+        has_rows -> none;
+        silent -> silent
+    end.
 
 %% @private
 %% The subjects may have several tables here, and one that hangs must not hide the others' results.
@@ -118,6 +182,7 @@ find(Asker, Subjects, Key) ->
     Passed = [
         {Subject, Lineage, Store}
      || {Subject, {_, _} = Lineage} <- maps:to_list(Lineages),
+        Lineage =/= ?OF_MAP,
         Store <- [holt_store_server:store(Subject)],
         Store =/= none
     ],
@@ -129,4 +194,5 @@ find(Asker, Subjects, Key) ->
      || {Group, Result} <- holt_parallel:map(Look, Groups, ?LOOK_MS),
         {Subject, Lineage, _Store} <- Group
     ],
-    maps:merge(Lineages, maps:from_list(Found)).
+    Missed = [{Subject, {other, ?OF_MAP}} || {Subject, ?OF_MAP} <- maps:to_list(Lineages)],
+    maps:merge(Lineages, maps:from_list(Missed ++ Found)).

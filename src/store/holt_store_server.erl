@@ -12,7 +12,7 @@
 
 -behaviour(gen_server).
 
--export([subscribe/2, is_monitored/1, table/1, find/1, store/1, last_verdict/1]).
+-export([subscribe/2, is_monitored/1, table/1, find/1, store/1, last_verdict/1, inform/2]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 %% For spawn
 -export([run/1]).
@@ -29,6 +29,7 @@
     subject := subject(),
     server := atom(),
     name := atom(),
+    side := holt_store_mix:side(),
     store_check := boolean(),
     is_monitored := boolean(),
     state := holt_store_lineage:state(),
@@ -62,12 +63,18 @@ subscribe(Subject, #{store := Store, store_check := IsChecked} = Config) ->
         {Server, _Refusal} when IsChecked -> ok;
         _NoneOrOutdated -> ok = keep(Subject, Server, passed)
     end,
+    Side =
+        case holt_entity_store:has(replica, Store) of
+            true -> map;
+            false -> database
+        end,
     Subscriber = (maps:with([name, supervisor, index], Config))#{
         subject => Subject,
         server => Server,
-        store_check => IsChecked andalso holt_store_probe:is_offered(Store),
+        side => Side,
+        store_check => IsChecked andalso (Side =:= map orelse holt_store_probe:is_offered(Store)),
         is_monitored => is_monitored(Config),
-        state => holt_store_lineage:new({0, node()}, last_verdict(Subject))
+        state => holt_store_lineage:new(Side, {0, node()}, last_verdict(Subject))
     },
     ok = holt_node_facts:put({?MODULE, self()}, Subscriber),
     ok = holt_node_facts:put({?MODULE, store, self()}, Store),
@@ -97,6 +104,14 @@ find(Subject) ->
 -spec store(subject()) -> store() | none.
 store(Subject) ->
     holt_node_facts:get({?MODULE, store, whereis(Subject)}).
+
+%% @doc Passes an event to a subject's lineage.
+-spec inform(subject(), holt_store_lineage:event()) -> ok.
+inform(Subject, Event) ->
+    case find(Subject) of
+        #{server := Server} -> gen_server:cast(Server, {event, whereis(Subject), Event});
+        none -> ok
+    end.
 
 %% @doc Returns a refusal, which outlasts a restart of the subscriber or of holt, or else `passed'.
 -spec last_verdict(subject()) -> verdict().
@@ -160,7 +175,7 @@ handle({subscribe, _Pid, #{is_monitored := true}} = Message, #data{health = none
 handle({subscribe, Pid, #{subject := Subject} = New}, #data{subscribers = All} = Data) ->
     _ = monitor(process, Pid),
     ok = notify(Pid, Data),
-    State = holt_store_lineage:new(Data#data.first, last_verdict(Subject)),
+    State = holt_store_lineage:new(map_get(side, New), Data#data.first, last_verdict(Subject)),
     Added = Data#data{subscribers = All#{Pid => New#{state := State}}},
     step_health(timeout, step([{Pid, called} || Data#data.is_called], Added));
 handle(called, #data{is_called = false} = Data) ->
@@ -169,8 +184,8 @@ handle(doubt, Data) ->
     step_all(doubt, Data);
 handle({Change, Node}, Data) when Change =:= nodeup; Change =:= nodedown ->
     step_all({connection, Node}, Data);
-handle({forget, Pid, Node}, Data) ->
-    step([{Pid, {forget, Node}}], Data);
+handle({event, Pid, Event}, Data) ->
+    step([{Pid, Event}], Data);
 handle({{task, Pids}, _Monitor, process, _, Events}, #data{task = {running, Deferred}} = Data) ->
     step(lists:zip(Pids, Events) ++ Deferred, Data#data{task = none});
 handle({timeout, Timer, health}, #data{timers = #{health := Timer}} = Data) ->
@@ -310,8 +325,7 @@ report_outage(Result, Check, Store) ->
 %%--------------------------------------------------------------------
 %% The subjects' verdicts
 
-%% `survey' sorts before `ask', and that before `compare'.  So a subscriber that comes late catches
-%% up with the others.
+%% `survey' and `ask' sort before `compare', so a subscriber that comes late catches up.
 -spec work(#data{}) -> #data{}.
 work(#data{task = none, subscribers = Subscribers} = Data) ->
     Next = fun({_Pid, #{state := State} = Subscriber}) ->
@@ -367,8 +381,10 @@ step_one(_OfFormerSubscriber, Data) ->
 
 -spec report(verdict(), pid(), subscriber()) -> ok.
 report(Verdict, Pid, #{store := Store, name := Instance}) ->
-    Key = {store_check, holt_entity_store:group(Store), Pid},
+    Hint = maps:get(other_rows_hint, holt_entity_store:features(Store), none),
+    Key = {store_check, holt_entity_store:group(Store), {Pid, Hint}},
     case Verdict of
+        {refused, not_checked} -> ok = holt_conditions:release(Key);
         {Fault, Reason} when Fault =/= failed -> ok = holt_conditions:hold(Key, {Instance, Reason});
         _NoFault -> ok = holt_conditions:release(Key)
     end,

@@ -11,11 +11,12 @@
 -module(holt_store_status).
 
 -export([status/1, note/2, is_in_outage/1, explains/2, take_calls/1]).
--export([verdict/1, await_first/1, await/2]).
+-export([verdict/1, await_first/1, await/2, resurvey/1, is_paused/1, explain/1]).
 
 -export_type([status/0, subject/0, work/0]).
 
 -define(FIRST_CHECK_MS, 10000).
+-define(RESURVEY_MS, 60000).
 -define(FAILURE_MS, 10000).
 
 -type store() :: holt_entity_store:store().
@@ -149,10 +150,34 @@ verdict(Subject) ->
         none -> holt_store_server:last_verdict(Subject)
     end.
 
+%% @doc Returns whether this node has served a type until a copy closed it.
+-spec is_paused(subject()) -> boolean().
+is_paused(Subject) ->
+    case holt_store_server:find(Subject) of
+        #{state := State} -> holt_store_lineage:is_paused(State);
+        none -> false
+    end.
+
+%% @doc Explains the reason of a verdict.  A store may know a better fix for other rows.
+-spec explain(Reason :: term()) -> unicode:chardata().
+explain(Reason) ->
+    Hints = [
+        ["this node has other rows than ", atom_to_list(Node), ": ", Hint]
+     || {{store_check, _, {_, Hint}}, {_, {other_rows, Node} = Its}} <- holt_conditions:all(),
+        Its =:= Reason,
+        Hint =/= none
+    ],
+    case Hints of
+        [Text | _] -> Text;
+        [] -> holt_entity_store:explain(Reason)
+    end.
+
 %% @doc Like {@link verdict/1}, but waits while the first check is under way.
 -spec await_first(subject()) -> verdict().
 await_first(Subject) ->
-    IsDue = fun(#{state := State}) -> holt_store_lineage:verdict(State) =:= pending end,
+    IsDue = fun(#{state := State}) ->
+        lists:member(holt_store_lineage:verdict(State), [pending, {refused, not_checked}])
+    end,
     wait_while(IsDue, Subject, ?FIRST_CHECK_MS).
 
 %% @doc Like {@link verdict/1}, but a subject that has passed first waits until these nodes have had
@@ -164,6 +189,14 @@ await(Subject, Nodes) ->
         Unmet =/= [] andalso Unmet -- holt_store_check:peers(Subscriber) =/= Unmet
     end,
     wait_while(IsDue, Subject, holt_deadline:timeout_ms(infinity)).
+
+%% @doc Returns the verdict after a survey that begins after this call, or `pending' at the limit.
+-spec resurvey(subject()) -> verdict().
+resurvey(Subject) ->
+    Ticket = erlang:unique_integer([monotonic, positive]),
+    ok = holt_store_server:inform(Subject, {resurvey, Ticket}),
+    IsDue = fun(#{state := State}) -> not holt_store_lineage:is_surveyed(Ticket, State) end,
+    wait_while(IsDue, Subject, ?RESURVEY_MS).
 
 -spec wait_while(fun((holt_store_server:subscriber()) -> boolean()), subject(), pos_integer()) ->
     verdict().

@@ -13,7 +13,7 @@ explain(Reasons) ->
 -spec texts([holt_cluster:not_ready()]) -> [unicode:chardata()].
 texts([{no_store, _, Why} | _] = Reasons) ->
     Alike = [Reason || {no_store, _, Its} = Reason <- Reasons, Its =:= Why],
-    [[users(Alike), holt_entity_store:explain(Why)] | texts(Reasons -- Alike)];
+    [[users(Alike), holt_store_status:explain(Why)] | texts(Reasons -- Alike)];
 texts([{not_synchronized, Name, Nodes} | Others]) ->
     Alike = [Reason || {not_synchronized, _, Its} = Reason <- Others, Its =:= Nodes],
     [[text({not_synchronized, Name, Nodes}), like(Alike)] | texts(Others -- Alike)];

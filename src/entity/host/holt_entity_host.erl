@@ -52,13 +52,15 @@ set_attributes(#{host := Host, supervisor := Sup}, Attributes) ->
     end.
 
 %% @doc Returns the types that were never able to write, or have lost that while others have not,
-%% and those that have not passed the store check.
+%% and those that have not passed the store check.  A copy closes a type on all nodes, which must
+%% not take them all out of service.
 -spec not_ready() -> [holt_cluster:not_ready()].
 not_ready() ->
     Deadline = holt_deadline:new(?CHECK_MS),
     [
         {no_store, Type, Reason}
-     || #{name := Type} = Config <- holt_entity_config:hosted(),
+     || #{name := Type, host := Host} = Config <- holt_entity_config:hosted(),
+        not holt_store_status:is_paused(Host),
         Reason <- holt_deadline:poll(fun() -> faults(Config) end, Deadline, [why_late(Config)])
     ].
 
@@ -104,6 +106,11 @@ init(Config) ->
 handle_call({attributes, Attributes}, _From, #data{config = #{supervisor := Sup}} = Data) ->
     Result = holt_attributes:set(Sup, Attributes),
     {reply, Result, look(Data)};
+%% The look closes the gate of a refused type, so no entity starts after the answer `false'.
+handle_call(may_have_entities, _From, Data) ->
+    Next = look(Data),
+    {links, Links} = process_info(self(), links),
+    {reply, length(Links) > 1, Next};
 handle_call(drained, _From, Data) ->
     {reply, ok, look(step(drained, look(Data)))};
 handle_call(_Request, _From, Data) ->

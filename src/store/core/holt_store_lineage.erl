@@ -17,13 +17,16 @@
 %% has merely booted first would otherwise take the place of the cluster that serves.
 %%
 %% A refusal outlasts the peer that has caused it.  It ends when a node of the oldest lineage that
-%% is present finds the row.
+%% is present finds the row, or when the type of that peer has been moved to another store.
+%%
+%% Maps merge, so they have no lineage to compare.  Between a map and a database,
+%% {@link holt_store_mix} decides.
 -module(holt_store_lineage).
 
--export([new/1, new/2, next/2, step/2, verdict/1, lasting_verdict/1]).
--export([lineage/1, unmet/2, retry_ms/1]).
+-export([new/3, next/2, step/2, verdict/1, lasting_verdict/1]).
+-export([standing/1, phase/1, database_stance/2, is_paused/1, is_surveyed/2, unmet/2, retry_ms/1]).
 
--export_type([state/0, lineage/0, verdict/0, work/0, event/0, answer/0, table/0]).
+-export_type([state/0, lineage/0, standing/0, verdict/0, work/0, event/0, answer/0, table/0]).
 
 %% A node that waits for its store or its migration tries again sooner than one that only lacks
 %% evidence.  Each look at hidden rows may be an error in the database's log.
@@ -36,17 +39,22 @@
 %% The time is only an order.  A wrong clock can change which of two groups is refused.
 -type lineage() :: {FoundedMs :: integer(), Founder :: term()}.
 %% `failed': the store has given no answer, and the node has yet to pass.  `unfit': the table cannot
-%% serve it.  `refused': the cluster has other rows.
+%% serve it.  `refused': the cluster's rows are elsewhere, or may be.
 -type verdict() :: pending | passed | {failed | unfit | refused, Reason :: term()}.
--type work() :: survey | {ask | compare, [node(), ...]} | found | promote | idle.
+-type work() :: survey | {ask | weigh | compare, [node()]} | found | promote | idle.
 %% `none': the peer has no lineage, or one of the stores takes no probe.  `silent': no evidence yet.
 -type answer() :: {same | other, lineage()} | none | silent.
--type table() :: ok | {failed | unfit, Reason :: term()}.
+%% `mixed': one of the two nodes has the map, and the other a database.
+-type standing() :: lineage() | none | silent | mixed | closed().
+-type closed() :: {closed, holt_copy_plan:refusal()}.
+-type table() :: ok | {failed | unfit, Reason :: term()} | closed().
 %% `connection': a node has connected or disconnected.  `forget': it has another lineage.
 %% `doubt': a load has found the rows hidden.
 -type event() ::
     {surveyed, table()}
-    | {asked, [{node(), lineage() | none | silent}]}
+    | {asked, [{node(), standing()}]}
+    | {weighed, holt_store_mix:rows(), [{node(), holt_store_mix:stance()}]}
+    | {resurvey, Ticket :: pos_integer()}
     | {compared, [{node(), answer()}] | {error, Reason :: term()}}
     | found
     | called
@@ -63,61 +71,145 @@
     %% A doubt waits for `retry', so that loads which keep failing cannot put off other work.
     needs_survey = true :: boolean() | at_retry,
     own = new :: new | {passed, lineage()} | {refused, By :: node()},
-    peers = #{} :: #{node() => lineage() | none | silent},
+    peers = #{} :: #{node() => standing()},
     %% The peers that are not compared again until `retry'.
     tried = [] :: [node()],
-    met = [] :: [node()]
+    met = [] :: [node()],
+    ticket = 0 :: non_neg_integer(),
+
+    side :: holt_store_mix:side(),
+    phase = serving :: holt_store_mix:phase(),
+    needs_weighing = false :: boolean(),
+    %% The mixed peers whose stances the phase has taken into account.
+    weighed = [] :: [node()]
 }).
 
 -opaque state() :: #state{}.
 
--spec new(First :: lineage()) -> state().
-new(First) ->
-    #state{first = First}.
+%% @doc Returns the first state.  A restart keeps only {@link lasting_verdict/1}.
+-spec new(holt_store_mix:side(), First :: lineage(), Before :: verdict()) -> state().
+new(Side, First, Before) ->
+    State = #state{side = Side, first = First},
+    case Before of
+        {refused, {other_rows, Node}} -> State#state{own = {refused, Node}};
+        {refused, {_OfMix, Node}} -> State#state{phase = {refused, Node}};
+        _NotRefused -> State
+    end.
 
-%% @doc Returns the state after a restart, which keeps only a refusal.
--spec new(First :: lineage(), Before :: verdict()) -> state().
-new(First, {refused, {other_rows, Node}}) -> #state{first = First, own = {refused, Node}};
-new(First, _NotRefused) -> new(First).
-
+%% @doc A node beside the other kind of store is refused until it may serve.  It then has no weight,
+%% so it starts no entity even in an outage, and no map waits for its copy.
 -spec verdict(state()) -> verdict().
-verdict(#state{own = {refused, Node}}) -> {refused, {other_rows, Node}};
-verdict(#state{table = {_FailedOrUnfit, _Reason} = Trouble}) -> Trouble;
-verdict(#state{own = new}) -> pending;
-verdict(#state{own = {passed, _}}) -> passed.
+verdict(#state{table = {closed, Why}}) ->
+    {refused, Why};
+verdict(#state{own = {refused, Node}}) ->
+    {refused, {other_rows, Node}};
+verdict(#state{phase = {_YieldedOrRefused, Node}, side = Side}) ->
+    refusal(Side, Node);
+verdict(#state{phase = Phase, table = Table}) when Phase =:= waiting; Phase =:= claiming ->
+    case Table of
+        {_FailedOrUnfit, Reason} -> {refused, Reason};
+        _ -> {refused, not_checked}
+    end;
+verdict(#state{table = {_FailedOrUnfit, _Reason} = Trouble}) ->
+    Trouble;
+verdict(#state{own = new}) ->
+    pending;
+verdict(#state{own = {passed, _}}) ->
+    passed.
 
 %% @doc Returns the refusal that outlasts a restart, or else `passed'.
 -spec lasting_verdict(state()) -> verdict().
 lasting_verdict(#state{own = {refused, Node}}) -> {refused, {other_rows, Node}};
+lasting_verdict(#state{phase = {refused, Node}, side = Side}) -> refusal(Side, Node);
 lasting_verdict(_State) -> passed.
 
-%% @doc Returns what this node answers its peers.
--spec lineage(state()) -> lineage() | none.
-lineage(#state{own = {passed, Lineage}}) -> Lineage;
-lineage(_NewOrRefused) -> none.
+-spec refusal(holt_store_mix:side(), By :: node()) -> verdict().
+refusal(database, Node) -> {refused, {peer_has_map, Node}};
+refusal(map, Node) -> {refused, {peer_has_database, Node}}.
 
-%% @doc Returns those of the nodes that have not had their say since they connected.  Requests wait
-%% for that, but not for a retry.
--spec unmet([node()], state()) -> [node()].
-unmet(Nodes, #state{met = Met} = State) ->
-    case verdict(State) of
-        passed -> Nodes -- Met;
-        _NotServing -> []
+%% @doc Returns what this node answers the peers with its kind of store.
+-spec standing(state()) -> lineage() | closed() | none.
+standing(#state{table = {closed, Why}, side = Side}) when Side =:= map; Why =/= copying ->
+    {closed, Why};
+standing(#state{side = database, own = {passed, Lineage}, phase = Phase}) when is_atom(Phase) ->
+    Lineage;
+standing(_State) ->
+    none.
+
+-spec phase(state()) -> holt_store_mix:phase().
+phase(#state{phase = serving, own = new, side = map}) -> waiting;
+phase(#state{phase = Phase}) -> Phase.
+
+%% @doc Returns what a node with a database answers one with the map.
+-spec database_stance(Asker :: node(), state()) -> holt_store_mix:stance().
+database_stance(_Asker, #state{table = {closed, incomplete}}) ->
+    waits;
+database_stance(_Asker, #state{table = {closed, _CopyingOrMoved}}) ->
+    has_rows;
+database_stance(Asker, #state{phase = Phase, weighed = Weighed, is_called = IsCalled}) ->
+    case Phase =/= serving orelse lists:member(Asker, Weighed) of
+        true -> holt_store_mix:database_stance(Phase, IsCalled);
+        false -> silent
     end.
 
-%% @doc Returns the next work, given the connected nodes that may be members.
+%% @doc Returns whether this node has served the type until a copy closed it.
+-spec is_paused(state()) -> boolean().
+is_paused(#state{table = {closed, Why}} = State) ->
+    Why =/= incomplete andalso verdict(State#state{table = ok}) =:= passed;
+is_paused(_State) ->
+    false.
+
+%% @doc Returns whether a survey has begun and ended since the event `resurvey' with this ticket.
+-spec is_surveyed(Ticket :: pos_integer(), state()) -> boolean().
+is_surveyed(Ticket, #state{ticket = Latest, needs_survey = Need}) ->
+    Ticket =< Latest andalso Need =/= true.
+
+%% @doc Returns those of the nodes that have not had their say since they connected.  Requests wait
+%% for that, but not for a retry.  A node with a faulty table only finds out whether they have maps.
+-spec unmet([node()], state()) -> [node()].
+unmet(Nodes, #state{met = Met, peers = Peers} = State) ->
+    case verdict(State) of
+        passed -> Nodes -- Met;
+        {Fault, _} when Fault =/= refused -> (Nodes -- Met) -- maps:keys(Peers);
+        _PendingOrRefused -> []
+    end.
+
+%% @doc Returns the next work, given the connected nodes that may be members.  The peers are asked
+%% first, since a database that is down must not hide their maps.
 -spec next([node()], state()) -> work().
-next(_Nodes, #state{needs_survey = true}) ->
-    survey;
-next(Nodes, #state{table = ok, peers = Peers, own = Own} = State) ->
-    case {Nodes -- maps:keys(Peers), elders(State) -- State#state.tried} of
+next(Nodes, #state{peers = Peers} = State) ->
+    case {Nodes -- maps:keys(Peers), State} of
         {[_ | _] = Unasked, _} -> {ask, Unasked};
-        {[], [_ | _] = Elders} -> {compare, Elders};
+        {[], #state{needs_survey = true}} -> survey;
+        {[], #state{table = {closed, _}}} -> idle;
+        {[], #state{needs_weighing = true}} -> {weigh, mixed(State)};
+        {[], #state{phase = Phase}} when Phase =/= serving, Phase =/= prevailing -> idle;
+        {[], #state{table = ok}} -> next(State);
+        {[], _FailedOrUnfit} -> idle
+    end.
+
+-spec next(state()) -> work().
+next(#state{own = Own, tried = Tried} = State) ->
+    case {elders(State) -- Tried, closed_maps(State)} of
+        {[_ | _] = Elders, _} -> {compare, Elders};
         {[], []} when Own =:= new -> found;
-        {[], []} -> promote_or_idle(State)
-    end;
-next(_Nodes, _FailedOrUnfit) ->
-    idle.
+        {[], _} -> promote_or_idle(State)
+    end.
+
+-spec mixed(state()) -> [node()].
+mixed(#state{peers = Peers}) ->
+    [Node || {Node, mixed} <- maps:to_list(Peers)].
+
+%% Neither rows nor stances are announced, so they are read again for as long as they matter.
+-spec is_contested(state()) -> boolean().
+is_contested(#state{phase = prevailing}) -> false;
+is_contested(#state{phase = serving} = State) -> mixed(State) =/= [];
+is_contested(_NotServing) -> true.
+
+%% The mark of these peers is yet to reach this node's map, and so are their states.
+-spec closed_maps(state()) -> [node()].
+closed_maps(#state{side = Side, peers = Peers}) ->
+    [Node || Side =:= map, {Node, {closed, _}} <- maps:to_list(Peers)].
 
 %% A node that has passed for lack of evidence must not overtake the peers that may yet refuse it.
 -spec promote_or_idle(state()) -> promote | idle.
@@ -137,19 +229,20 @@ lacks_evidence(#state{peers = Peers} = State) ->
 -spec retry_ms(state()) -> timeout().
 retry_ms(#state{table = {unfit, {rows_hidden, _}}}) ->
     ?LATER_MS;
-retry_ms(#state{table = {_FailedOrUnfit, _Reason}}) ->
+retry_ms(#state{table = {_Trouble, _Reason}}) ->
     ?SOON_MS;
 retry_ms(#state{needs_survey = at_retry}) ->
     ?SOON_MS;
 retry_ms(State) ->
-    case lacks_evidence(State) of
-        true -> ?LATER_MS;
-        false -> infinity
+    case {is_contested(State) orelse closed_maps(State) =/= [], lacks_evidence(State)} of
+        {true, _} -> ?SOON_MS;
+        {false, true} -> ?LATER_MS;
+        {false, false} -> infinity
     end.
 
 -spec elders(state()) -> [node()].
 elders(#state{peers = Peers} = State) ->
-    [Node || {Node, {_, _} = Lineage} <- maps:to_list(Peers), is_older(Lineage, State)].
+    [Node || {Node, {Ms, _} = Its} <- maps:to_list(Peers), is_integer(Ms), is_older(Its, State)].
 
 -spec is_older(lineage(), state()) -> boolean().
 is_older(Lineage, #state{own = {passed, Own}}) -> Lineage < Own;
@@ -157,22 +250,44 @@ is_older(_Lineage, _NewOrRefused) -> true.
 
 -spec lineages(state()) -> [lineage()].
 lineages(#state{peers = Peers}) ->
-    [Lineage || {_, _} = Lineage <- maps:values(Peers)].
+    [Lineage || {Ms, _} = Lineage <- maps:values(Peers), is_integer(Ms)].
 
 -spec step(event(), state()) -> state().
 step(Event, Before) ->
     #state{peers = Peers, tried = Tried, met = Met} = State = event(Event, Before),
-    Judged = maps:keys(Peers) -- (elders(State) -- Tried),
+    Unweighed = [Node || State#state.needs_weighing, Node <- mixed(State)],
+    Judged = maps:keys(Peers) -- (Unweighed ++ (elders(State) -- Tried)),
     State#state{met = lists:usort(Judged ++ Met)}.
 
 -spec event(event(), state()) -> state().
 %% Once a node has passed, an outage is for the health checks to judge.
 event({surveyed, {failed, _}}, #state{own = {passed, _}} = State) ->
     State#state{needs_survey = false};
+event({surveyed, {failed, _}}, #state{table = {closed, _}} = State) ->
+    State#state{needs_survey = false};
+%% The type stays closed until the other side has been read again.
+event({surveyed, Table}, #state{table = {closed, incomplete}, phase = serving} = State) ->
+    event({surveyed, Table}, State#state{phase = waiting, needs_weighing = true});
 event({surveyed, Table}, State) ->
     State#state{table = Table, needs_survey = false};
 event({asked, Answers}, #state{peers = Peers} = State) ->
-    follow_promotion(State#state{peers = maps:merge(Peers, maps:from_list(Answers))});
+    Informed = State#state{peers = maps:merge(Peers, maps:from_list(Answers))},
+    follow_promotion(lists:foldl(fun hear/2, Informed, Answers));
+event({weighed, HasRows, Stances}, #state{side = Side, phase = Before} = State) ->
+    Phase =
+        case Side of
+            database -> holt_store_mix:of_database(Before, HasRows, Stances);
+            map -> holt_store_mix:of_map(Before, Stances)
+        end,
+    Mixed = [Node || {Node, _Stance} <- Stances],
+    State#state{
+        phase = Phase,
+        needs_weighing = Phase =/= Before andalso (Phase =:= waiting orelse Phase =:= claiming),
+        weighed = [Node || not lists:keymember(silent, 2, Stances), Node <- Mixed],
+        peers = maps:merge(State#state.peers, maps:from_keys(mixed(State) -- Mixed, none))
+    };
+event({resurvey, Ticket}, #state{ticket = Latest} = State) ->
+    State#state{needs_survey = true, ticket = max(Ticket, Latest)};
 event({compared, {error, Reason}}, #state{own = new} = State) ->
     State#state{table = {failed, Reason}};
 event({compared, {error, _Reason}}, State) ->
@@ -186,8 +301,8 @@ event(called, State) ->
     State#state{is_called = true};
 event(promote, #state{own = {passed, Lineage}} = State) ->
     State#state{own = {passed, promoted(Lineage)}};
-event({connection, Node}, #state{met = Met} = State) ->
-    event({forget, Node}, State#state{met = Met -- [Node]});
+event({connection, Node}, #state{met = Met, weighed = Weighed} = State) ->
+    event({forget, Node}, State#state{met = Met -- [Node], weighed = Weighed -- [Node]});
 event({forget, Node}, #state{peers = Peers, tried = Tried} = State) ->
     State#state{peers = maps:remove(Node, Peers), tried = Tried -- [Node]};
 event(doubt, #state{table = ok, needs_survey = false} = State) ->
@@ -195,8 +310,30 @@ event(doubt, #state{table = ok, needs_survey = false} = State) ->
 event(doubt, State) ->
     State;
 event(retry, #state{table = Table, needs_survey = Need, peers = Peers} = State) ->
-    Answered = maps:filter(fun(_Node, Said) -> Said =/= silent end, Peers),
-    State#state{needs_survey = Need =/= false orelse Table =/= ok, peers = Answered, tried = []}.
+    Closed = closed_maps(State),
+    Silent = [Node || {Node, silent} <- maps:to_list(Peers)],
+    State#state{
+        needs_survey = Need =/= false orelse Table =/= ok orelse Closed =/= [],
+        needs_weighing = is_contested(State),
+        peers = maps:without(Closed ++ Silent, Peers),
+        tried = []
+    }.
+
+-spec hear({node(), standing()}, state()) -> state().
+hear({_Node, mixed}, #state{phase = serving} = State) ->
+    case State of
+        #state{own = {passed, _}} -> State#state{needs_weighing = true};
+        _NewOrRefused -> State#state{needs_weighing = true, phase = waiting}
+    end;
+hear({_Node, mixed}, State) ->
+    State#state{needs_weighing = is_contested(State)};
+%% This node's table may be the target of that move, and be incomplete by now.
+hear({Node, {closed, moved}}, #state{own = {refused, Node}} = State) ->
+    State#state{own = new, needs_survey = true};
+hear({_Node, {closed, _}}, #state{side = map, table = ok} = State) ->
+    State#state{own = new, needs_survey = true};
+hear(_Answer, State) ->
+    State.
 
 -spec promoted(lineage()) -> lineage().
 promoted({Ms, Founder}) ->

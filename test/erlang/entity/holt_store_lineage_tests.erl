@@ -5,6 +5,8 @@
 
 -include_lib("eunit/include/eunit.hrl").
 
+-export([seeds/1]).
+
 -define(SEEDS, 300).
 -define(STEPS, 400).
 
@@ -71,6 +73,16 @@ refusal_names_one_peer_while_that_is_present_test() ->
     ?assertEqual({refused, {other_rows, 2}}, Verdict(Joined)),
     ?assertEqual({refused, {other_rows, 1}}, Verdict(settle(stop(2, Joined)))).
 
+refusal_ends_when_the_type_of_the_peer_is_moved_test() ->
+    _ = rand:seed(exsss, 1),
+    Refused = settle(boot(2, copy, true, settle(boot(1, main, true, #{})))),
+    Verdict = fun(Mark) ->
+        Closed = step({surveyed, {closed, Mark}}, 1, Refused),
+        Worked = lists:foldl(fun each/2, Closed, lists:duplicate(20, work)),
+        holt_store_lineage:verdict(state(2, Worked))
+    end,
+    ?assertEqual([{refused, {other_rows, 1}}, passed], lists:map(Verdict, [copying, moved])).
+
 doubts_do_not_put_off_a_comparison_test() ->
     _ = rand:seed(exsss, 1),
     Met = maps:merge(settle(boot(1, main, true, #{})), settle(boot(2, copy, true, #{}))),
@@ -130,7 +142,7 @@ each(Action, World) ->
 
 %% A node's name is also the time of its boot.
 boot(Name, Db, IsConnected, World) ->
-    State = holt_store_lineage:new({Name, Name}),
+    State = holt_store_lineage:new(database, {Name, Name}, passed),
     World#{Name => #node{state = State, db = Db, is_connected = IsConnected}}.
 
 stop(Name, World) ->
@@ -151,7 +163,8 @@ act(doubt, Name, #node{answer = none}, World) ->
 act(doubt, _Name, _Busy, World) ->
     World;
 act(restart, Name, #node{state = State} = Node, World) ->
-    New = holt_store_lineage:new({?STEPS, rand:uniform()}, holt_store_lineage:verdict(State)),
+    Kept = holt_store_lineage:lasting_verdict(State),
+    New = holt_store_lineage:new(database, {?STEPS, rand:uniform()}, Kept),
     World#{Name := Node#node{state = New, answer = none}};
 act(outage, Name, Node, World) ->
     World#{Name := Node#node{is_up = not Node#node.is_up}};
@@ -214,5 +227,5 @@ kind(Kind) -> Kind.
 
 state(Name, World) -> (map_get(Name, World))#node.state.
 db(Name, World) -> (map_get(Name, World))#node.db.
-lineage(Name, World) -> holt_store_lineage:lineage(state(Name, World)).
+lineage(Name, World) -> holt_store_lineage:standing(state(Name, World)).
 pick(List) -> lists:nth(rand:uniform(length(List)), List).
