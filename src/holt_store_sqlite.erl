@@ -59,8 +59,10 @@ backup(Path, Options) ->
     From = holt_validator:check(path, Path, [path_option(path)]),
     Result =
         case {From, validate(Options, [path_option(to)])} of
-            {{error, _}, _} -> {invalid, not_a_path};
-            {_, {error, Why}} -> {invalid, Why};
+            {{error, _}, _} ->
+                {invalid, not_a_path};
+            {_, {error, Why}} ->
+                {invalid, Why};
             {{ok, File}, {ok, #{driver := Driver, to := To}}} ->
                 holt_sqlite_backup:run(Driver, File, To)
         end,
@@ -88,7 +90,8 @@ init(Options, #{kind := Kind, timeout := Ms}) ->
             {error, Cause}
     end.
 
--spec validate(Given :: term(), holt_validator:table()) -> {ok, map()} | {error, holt_store:refusal()}.
+-spec validate(Given :: term(), holt_validator:table()) ->
+    {ok, map()} | {error, holt_store:refusal()}.
 validate(Given, Table) ->
     case holt_options:merge(Given, #{}) of
         {ok, Options} ->
@@ -109,7 +112,8 @@ path_option(Name) ->
 
 -spec indexes(term()) -> [holt_sqlite_schema:index()].
 indexes(Given) ->
-    lists:map(fun([_ | _] = Fields) when length(Fields) =< 4 -> {sorted, fields(Fields)} end, Given).
+    Index = fun([_ | _] = Fields) when length(Fields) =< 4 -> {sorted, fields(Fields)} end,
+    lists:map(Index, Given).
 
 -spec fields(term()) -> [binary()].
 fields(Given) ->
@@ -159,7 +163,8 @@ other_rows_hint(Path) ->
     ]).
 
 %% @private
--spec acquire(handle(), key(), pos_integer() | none) -> {ok, token(), binary() | none} | {error, term()}.
+-spec acquire(handle(), key(), pos_integer() | none) ->
+    {ok, token(), binary() | none} | {error, term()}.
 acquire(Handle, Key, none) -> one(Handle, acquire, [Key, none]);
 acquire(Handle, Key, LeaseMs) -> holt_sqlite_lease:acquire(Handle, Key, LeaseMs).
 
@@ -191,7 +196,8 @@ one(Handle, Operation, Arguments) ->
 %% @private
 -spec batch(handle(), holt_store:operation(), [Arguments :: list()]) -> [Result :: term()].
 batch(#{kind := Kind} = Handle, Operation, Calls) ->
-    holt_sqlite_rows:batch(Handle, Operation, [[{Kind, Key} | Rest] || [Key | Rest] <- Calls], none).
+    OfKind = [[{Kind, Key} | Rest] || [Key | Rest] <- Calls],
+    holt_sqlite_rows:batch(Handle, Operation, OfKind, none).
 
 %% @private
 -spec due(handle(), integer(), holt_store:alarm(), pos_integer()) -> result([holt_store:alarm()]).

@@ -33,7 +33,8 @@ back_up(Driver, From, To) ->
         file:delete(Partial)
     end.
 
--spec copy(holt_sqlite_driver:db(), empty | current, Partial :: binary(), To :: binary()) -> result().
+-spec copy(holt_sqlite_driver:db(), empty | current, Partial :: binary(), To :: binary()) ->
+    result().
 copy(_Db, empty, _Partial, _To) ->
     throw({sqlite, foreign});
 copy(Db, current, Partial, To) ->

@@ -83,7 +83,9 @@ run(#{path := Path} = Handle, Mode, Work, Deadline) ->
     end.
 
 -spec attempt(handle(), mode(), work()) -> reply().
-attempt(#{names := #{write := Name}} = Handle, Mode, Work) when Mode =:= write; Mode =:= statement ->
+attempt(#{names := #{write := Name}} = Handle, Mode, Work) when
+    Mode =:= write; Mode =:= statement
+->
     call(Name, {write, Handle, Mode, Work});
 attempt(#{names := Names} = Handle, Role, Work) ->
     Name = map_get(Role, Names),
@@ -172,7 +174,8 @@ handle_call(leave, {User, _}, #state{users = Users} = State) ->
     end.
 
 %% @private
--spec handle_cast({subscribe, pid(), user}, #state{}) -> {noreply, #state{}} | {stop, normal, #state{}}.
+-spec handle_cast({subscribe, pid(), user}, #state{}) ->
+    {noreply, #state{}} | {stop, normal, #state{}}.
 handle_cast({subscribe, User, user}, #state{users = Users} = State) ->
     case map_size(Users) =:= 0 andalso is_replaced(State) of
         true -> {stop, normal, State};

@@ -17,7 +17,8 @@
 -define(CHUNK_ROWS, 200).
 
 -type driver() :: {exqlite | sqlite3, module()}.
--opaque db() :: {exqlite, module(), reference(), Prepared :: ets:tid()} | {sqlite3, module(), pid()}.
+-opaque db() ::
+    {exqlite, module(), reference(), Prepared :: ets:tid()} | {sqlite3, module(), pid()}.
 -type parameter() :: integer() | Text :: binary() | {blob, binary()}.
 -type row() :: [integer() | binary() | none].
 

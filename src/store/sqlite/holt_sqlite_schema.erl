@@ -24,7 +24,8 @@
 -define(FORMAT, 1).
 
 -type db() :: holt_sqlite_driver:db().
--type index() :: {sorted, Fields :: [binary(), ...]} | {unique, Kind :: binary(), Field :: binary()}.
+-type index() ::
+    {sorted, Fields :: [binary(), ...]} | {unique, Kind :: binary(), Field :: binary()}.
 
 %% @doc Throws unless the database is empty or has this format.  It writes nothing.
 -spec inspect(db()) -> empty | current.
@@ -35,7 +36,7 @@ inspect(Db) ->
     case query(Db, Sql) of
         [[0, 0, 0]] -> empty;
         [[?APPLICATION_ID, ?FORMAT, _]] -> current;
-        [[?APPLICATION_ID, Newer, _]] when Newer > ?FORMAT -> throw({sqlite, {newer_format, Newer}});
+        [[?APPLICATION_ID, New, _]] when New > ?FORMAT -> throw({sqlite, {newer_format, New}});
         _Other -> throw({sqlite, foreign})
     end.
 

@@ -88,8 +88,8 @@ tests(Where) ->
 test({Field, in, [Rank]}) ->
     {[rank(Field), " = ?"], [Rank]};
 test({Field, in, Ranks}) ->
-    Numbered = maps:from_list([{integer_to_binary(N), Rank} || {N, Rank} <- lists:enumerate(Ranks)]),
-    {[rank(Field), " IN (SELECT value FROM json_each(?))"], [holt_index_text:json(Numbered)]};
+    Object = maps:from_list([{integer_to_binary(N), Rank} || {N, Rank} <- lists:enumerate(Ranks)]),
+    {[rank(Field), " IN (SELECT value FROM json_each(?))"], [holt_index_text:json(Object)]};
 test({Field, Op, Rank}) when Op =:= '<'; Op =:= '<='; Op =:= '>'; Op =:= '>=' ->
     {[rank(Field), " ", atom_to_list(Op), " ?"], [Rank]}.
 

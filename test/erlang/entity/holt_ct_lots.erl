@@ -33,7 +33,7 @@ start(Options) ->
         store_ms => 30000,
         poll_ms => 600000
     },
-    {ok, Pid} = holt_entity:start_link(?LOT, maps:merge(Defaults, Options)),
+    {ok, Pid} = holt_entity:start_link(?LOT, maps:merge(holt_ct_sqlite:over(Defaults), Options)),
     unlink(Pid).
 
 stop() ->

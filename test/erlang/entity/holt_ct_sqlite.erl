@@ -2,7 +2,8 @@
 %% @doc SQLite's driver and files for the tests.
 -module(holt_ct_sqlite).
 
--export([add_driver/0, sql/2, sql/3]).
+-export([add_driver/0, new_path/1, store/1, sql/2, sql/3]).
+-export([set_up/1, path/0, over/1]).
 
 %% Debian's driver also loads into the other OTP releases.  exqlite needs Elixir, which Common Test
 %% does not have on its path.
@@ -14,6 +15,30 @@ add_driver() ->
             code:add_pathsz([filename:join(Elixir, "ebin")]);
         _NotNeeded ->
             ok
+    end.
+
+new_path(Config) ->
+    Name = lists:concat([erlang:unique_integer([positive]), ".db"]),
+    filename:join(proplists:get_value(priv_dir, Config), list_to_binary(Name)).
+
+store(Path) ->
+    {holt_store_sqlite, #{path => Path}}.
+
+%% Gives a case a new file if it runs in a group named `sqlite'.
+set_up(Config) ->
+    case proplists:get_value(name, proplists:get_value(tc_group_properties, Config, [])) of
+        sqlite -> persistent_term:put(?MODULE, new_path(Config));
+        _Other -> persistent_term:put(?MODULE, none)
+    end.
+
+path() ->
+    persistent_term:get(?MODULE, none).
+
+%% Puts the case's file, if it has one, in the place of a suite's default store.
+over(Defaults) ->
+    case path() of
+        none -> Defaults;
+        Path -> Defaults#{store => store(Path)}
     end.
 
 %% Runs a statement on a connection of its own.

@@ -11,6 +11,7 @@
 
 %% The test gets these events of entities as `{event, Event, Id, Measurements}'.
 set_up(Events, Config) ->
+    ok = holt_ct_sqlite:set_up(Config),
     ok = application:set_env(holt, default, false),
     Me = self(),
     Handler = fun([_, _, Event], Values, #{id := Id}) -> Me ! {event, Event, Id, Values} end,
@@ -99,7 +100,7 @@ waiting(Operation, Class) ->
 
 start(Options) ->
     Defaults = #{store => holt_ct_postgres:store(#{}), settle_ms => 1, store_ms => 30000},
-    {ok, Pid} = holt_entity:start_link(?E, maps:merge(Defaults, Options)),
+    {ok, Pid} = holt_entity:start_link(?E, maps:merge(holt_ct_sqlite:over(Defaults), Options)),
     unlink(Pid).
 
 call(Id, Request) -> holt_entity:call(?E, Id, Request, 30000).
@@ -141,17 +142,23 @@ db(Config) -> proplists:get_value(db, Config).
 sql(Config, Sql) -> holt_ct_postgres:sql(db(Config), Sql).
 stored(Config, Id) -> map_get(state, row(Config, Id)).
 
+row(Config, Id) ->
+    Pieces = pieces(holt_ct_sqlite:path(), Config, holt_entity_key:encode(Id)),
+    {ok, Row} = holt_entity_row:decode(iolist_to_binary(Pieces)),
+    Row.
+
 %% The driver's time for a value grows with the square of its size, and it gives up after 5 s.  So
 %% one statement returns the row in pieces.
-row(Config, Id) ->
+pieces(none, Config, Key) ->
     Select = <<
         "SELECT substring(data FROM start FOR 131072) "
         "FROM holt_store, generate_series(1, length(data), 131072) AS start "
         "WHERE key = $1 ORDER BY start"
     >>,
-    {ok, [_ | _] = Pieces} = holt_ct_postgres:sql(db(Config), Select, [holt_entity_key:encode(Id)]),
-    {ok, Row} = holt_entity_row:decode(iolist_to_binary(Pieces)),
-    Row.
+    {ok, [_ | _] = Pieces} = holt_ct_postgres:sql(db(Config), Select, [Key]),
+    Pieces;
+pieces(Path, _Config, Key) ->
+    holt_ct_sqlite:sql(Path, "SELECT data FROM holt_store WHERE key = ?", [{blob, Key}]).
 
 %% The casts in an entity's row, by their receivers.
 unsent(Config, Id) ->
@@ -159,5 +166,10 @@ unsent(Config, Id) ->
     maps:from_list([{Receiver, Parcel} || #{receiver := Receiver} = Parcel <- Parcels]).
 
 rows(Config) ->
+    rows(holt_ct_sqlite:path(), Config).
+
+rows(none, Config) ->
     {ok, [[Count]]} = sql(Config, <<"SELECT count(*) FROM holt_store WHERE lease_until IS NULL">>),
-    Count.
+    Count;
+rows(Path, _Config) ->
+    hd(hd(holt_ct_sqlite:sql(Path, "SELECT count(*) FROM holt_store"))).

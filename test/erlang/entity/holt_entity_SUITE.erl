@@ -17,6 +17,7 @@ suite() ->
 all() ->
     [
         {group, map},
+        {group, sqlite},
         {group, postgres},
         cast_receipts_of_release_0_3_0_open,
         ids_have_canonical_keys,
@@ -24,7 +25,7 @@ all() ->
     ].
 
 groups() ->
-    Both = [
+    All = [
         state_outlives_the_process,
         idle_entity_is_passivated,
         requests_race_passivation,
@@ -36,27 +37,26 @@ groups() ->
         alarm_fires_when_passive,
         events_are_emitted
     ],
-    Database = [
-        read_leaves_no_row,
-        versions_migrate_and_never_go_back,
+    Database = [read_leaves_no_row, versions_migrate_and_never_go_back, old_receipts_expire_safely],
+    Postgres = [
         format_1_opens,
         casts_of_release_0_4_0_arrive_once,
         undecodable_state_is_kept,
         missing_table_is_named,
         slow_or_stopped_store_is_an_error,
         lost_reply_is_an_unknown_outcome,
-        stale_copy_is_fenced,
-        old_receipts_expire_safely
+        stale_copy_is_fenced
     ],
-    [{map, [], Both}, {postgres, [], Both ++ Database}].
+    [{map, [], All}, {sqlite, [], All ++ Database}, {postgres, [], All ++ Database ++ Postgres}].
 
 init_per_group(postgres, Config) -> [{db, holt_ct_postgres:start()} | Config];
-init_per_group(map, Config) -> Config.
+init_per_group(_MapOrSqlite, Config) -> Config.
 
 end_per_group(_Group, Config) ->
     [holt_ct_postgres:stop(Db) || {db, Db} <- Config].
 
 init_per_testcase(_Case, Config) ->
+    ok = holt_ct_sqlite:set_up(Config),
     ok = application:set_env(holt, default, false),
     {ok, _} = application:ensure_all_started(holt),
     ok = holt_ct_postgres:fault(none),
@@ -408,7 +408,7 @@ wrong_use_names_the_argument(Config) ->
 
 start(Config, Options) ->
     stop(),
-    Store = maps:from_list([{store, store(#{})} || {db, _} <- Config]),
+    Store = holt_ct_sqlite:over(maps:from_list([{store, store(#{})} || {db, _} <- Config])),
     {ok, Pid} = holt_entity:start_link(?E, maps:merge(Store#{settle_ms => 1}, Options)),
     unlink(Pid).
 
@@ -422,8 +422,13 @@ children() -> map_get(specs, holt_supervisor:count_children(holt_names:superviso
 call(Id, Request) -> holt_entity:call(?E, Id, Request, 30000).
 
 rows(Config) ->
+    lists:append(rows(holt_ct_sqlite:path(), Config)).
+
+rows(none, Config) ->
     {ok, Rows} = sql(Config, <<"SELECT data FROM holt_store WHERE lease_until IS NULL">>, []),
-    lists:append(Rows).
+    Rows;
+rows(Path, _Config) ->
+    holt_ct_sqlite:sql(Path, "SELECT data FROM holt_store").
 
 failure(Id, Request) -> failure(Id, Request, 30000).
 failure(Id, Request, Options) ->

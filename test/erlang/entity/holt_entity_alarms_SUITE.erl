@@ -21,6 +21,18 @@ suite() ->
     [{timetrap, {minutes, 4}}].
 
 all() ->
+    cases() ++ holt_ct:extended([{group, sqlite}]).
+
+groups() ->
+    NeedPostgres = [
+        failing_alarm_delays_no_other,
+        distant_store_gets_more_wakes_at_once,
+        no_turn_begins_while_the_store_fails,
+        long_queue_is_cheap_and_holds_no_other_row
+    ],
+    [{sqlite, cases() -- NeedPostgres}].
+
+cases() ->
     [
         alarms_are_set_replaced_and_cancelled,
         due_alarms_run_before_a_request_in_order,
@@ -42,6 +54,9 @@ all() ->
         limits_are_explained,
         stored_row_keeps_its_format
     ] ++ holt_ct:extended([long_queue_is_cheap_and_holds_no_other_row]).
+
+init_per_group(sqlite, Config) -> Config.
+end_per_group(sqlite, _Config) -> ok.
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(db(Config)).

@@ -17,6 +17,24 @@ suite() ->
     [{timetrap, {minutes, 2}}].
 
 all() ->
+    cases() ++ holt_ct:extended([{group, sqlite}]).
+
+groups() ->
+    NeedPostgres = [
+        cast_leaves_only_after_the_save,
+        repeated_call_casts_once,
+        slow_sender_delays_no_cast,
+        outdated_sender_is_stopped_by_the_challenge,
+        repeated_self_delete_casts_once,
+        many_senders_share_a_small_inbox,
+        request_id_is_kept_for_a_repeat,
+        ordinary_cast_keeps_its_request_id,
+        casts_outlast_a_long_outage,
+        casts_reach_a_renamed_receiver
+    ],
+    [{sqlite, cases() -- NeedPostgres}].
+
+cases() ->
     [
         cast_leaves_only_after_the_save,
         crashed_callback_sends_nothing,
@@ -61,6 +79,9 @@ all() ->
         full_inbox_asks_its_senders,
         casts_reach_a_renamed_receiver
     ].
+
+init_per_group(sqlite, Config) -> Config.
+end_per_group(sqlite, _Config) -> ok.
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(db(Config)).

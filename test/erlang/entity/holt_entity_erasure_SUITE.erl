@@ -17,7 +17,7 @@ suite() ->
     [{timetrap, {minutes, 2}}].
 
 all() ->
-    [{group, map}, {group, postgres}, bad_use_is_explained].
+    [{group, map}, {group, postgres}, bad_use_is_explained | holt_ct:extended([{group, sqlite}])].
 
 groups() ->
     Cases = [
@@ -25,13 +25,13 @@ groups() ->
         attempt_that_waits_is_not_applied,
         busy_receiver_fails_it_until_it_is_repeated
     ],
-    [{map, Cases}, {postgres, Cases}].
+    [{map, Cases}, {sqlite, Cases}, {postgres, Cases}].
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(db(Config)).
 
 init_per_group(map, Config) -> [{options, #{store => holt_store_map}} | Config];
-init_per_group(postgres, Config) -> Config.
+init_per_group(_Database, Config) -> Config.
 end_per_group(_Group, _Config) -> ok.
 
 init_per_testcase(_Case, Config) -> holt_ct_writer:set_up([], Config).

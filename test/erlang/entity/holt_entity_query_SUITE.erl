@@ -16,6 +16,7 @@ suite() ->
 all() ->
     [
         {group, map},
+        {group, sqlite},
         {group, postgres},
         {group, wrapped},
         {group, sandbox},
@@ -36,6 +37,7 @@ groups() ->
     ],
     [
         {map, [expired_states_are_left_out | Cases]},
+        {sqlite, [expired_states_are_left_out, tests_see_only_their_own_rows | Cases]},
         {postgres, [expired_states_are_left_out | Cases]},
         {wrapped, [
             dates_and_times_match_no_other_strings,
@@ -51,7 +53,7 @@ end_per_suite(Config) -> holt_ct_postgres:stop(holt_ct_writer:db(Config)).
 init_per_group(map, Config) -> [{options, #{store => holt_store_map}} | Config];
 init_per_group(wrapped, Config) -> [{options, #{store => holt_ct_packed_store}} | Config];
 init_per_group(sandbox, Config) -> [{options, #{sandbox => true}} | Config];
-init_per_group(postgres, Config) -> Config.
+init_per_group(_Database, Config) -> Config.
 end_per_group(_Group, _Config) -> ok.
 
 init_per_testcase(_Case, Config) -> holt_ct_lots:set_up(Config).

@@ -26,6 +26,7 @@ all() ->
         list_reads_few_rows_that_expire_soon,
         list_needs_the_callbacks_of_the_store,
         bad_arguments_are_explained
+        | holt_ct:extended([{group, sqlite}])
     ].
 
 groups() ->
@@ -38,13 +39,13 @@ groups() ->
         peek_disturbs_nothing,
         fire_alarm_runs_it_now
     ],
-    [{map, Cases}, {postgres, Cases}].
+    [{map, Cases}, {sqlite, Cases}, {postgres, Cases}].
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(db(Config)).
 
 init_per_group(map, Config) -> [{options, #{store => holt_store_map}} | Config];
-init_per_group(postgres, Config) -> Config.
+init_per_group(_Database, Config) -> Config.
 end_per_group(_Group, _Config) -> ok.
 
 init_per_testcase(_Case, Config) -> holt_ct_writer:set_up([activate], Config).

@@ -21,7 +21,11 @@ suite() ->
 
 all() ->
     [each_transfer_arrives_once] ++
-        holt_ct:extended([casts_before_the_save_are_found_out, map_survives_a_kill_and_a_deploy]).
+        holt_ct:extended([
+            casts_before_the_save_are_found_out,
+            map_survives_a_kill_and_a_deploy,
+            sqlite_survives_kills_a_netsplit_and_a_deploy
+        ]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(proplists:get_value(db, Config)).
@@ -57,7 +61,14 @@ casts_before_the_save_are_found_out(Config) ->
     wait_until(fun() -> map_get(total, call(A, ?A, audit, [])) > 0 end, ?WAIT_MS).
 
 map_survives_a_kill_and_a_deploy(_Config) ->
-    #{nodes := [A | _] = Nodes} = lists:foldl(fun play/2, cluster(stored, [], #{}), [kill, deploy]),
+    survives([kill, deploy], #{}).
+
+sqlite_survives_kills_a_netsplit_and_a_deploy(Config) ->
+    Store = holt_ct_sqlite:store(holt_ct_sqlite:new_path(Config)),
+    survives([kill, netsplit, deploy, full_restart], #{store => Store}).
+
+survives(Faults, Options) ->
+    #{nodes := [A | _] = Nodes} = lists:foldl(fun play/2, cluster(stored, [], Options), Faults),
     [ok = call(Node, ?A, pause, [true]) || Node <- Nodes],
     #{store := Store} = call(A, holt_entity_config, find, [?A]),
     Due = fun() -> call(A, holt_entity_store, call, [Store, due, [1 bsl 60, {-1, <<>>}, 1]]) end,

@@ -19,6 +19,7 @@ all() ->
         save_stores_an_unchanged_state,
         migrates_in_postgres,
         migrates_in_the_map,
+        migrates_in_sqlite,
         migrates_only_its_own_sandbox,
         migration_stores_the_fields,
         migration_yields_to_saves_and_deletes,
@@ -51,6 +52,8 @@ save_stores_an_unchanged_state(_Config) ->
 
 migrates_in_postgres(_Config) -> migrates(#{}).
 migrates_in_the_map(_Config) -> migrates(#{store => holt_store_map}).
+migrates_in_sqlite(Config) ->
+    migrates(#{store => holt_ct_sqlite:store(holt_ct_sqlite:new_path(Config))}).
 migrates_in_a_custom_store(_Config) -> migrates(#{store => holt_ct_packed_store}).
 
 %% Entity 1 is active in the new version, and entity 2 still in the old one.
@@ -93,7 +96,8 @@ migration_stores_the_fields(Config) ->
         ?assertEqual({[a], none}, holt_entity:list(?MODULE, #{where => #{migrated => true}})),
         ok = holt_entity:delete(?MODULE, a)
     end,
-    lists:foreach(Migrate, [#{}, #{store => holt_ct_packed_store}]).
+    Sqlite = holt_ct_sqlite:store(holt_ct_sqlite:new_path(Config)),
+    lists:foreach(Migrate, [#{}, #{store => Sqlite}, #{store => holt_ct_packed_store}]).
 
 %% These states are from before `expire_ms', so only the changed one begins to expire.
 migration_yields_to_saves_and_deletes(_Config) ->

@@ -1,5 +1,5 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Singletons on real nodes, with and without a lease in PostgreSQL.
+%% @doc Singletons on real nodes, with and without a lease.
 -module(holt_singleton_SUITE).
 
 -include_lib("stdlib/include/assert.hrl").
@@ -18,7 +18,11 @@ suite() ->
 
 all() ->
     [lease_fences_through_faults, sigterm_hands_the_lease_over_at_once] ++
-        holt_ct:extended([without_a_store_it_converges, wrong_use_names_the_option]).
+        holt_ct:extended([
+            sigterm_hands_a_lease_in_sqlite_over,
+            without_a_store_it_converges,
+            wrong_use_names_the_option
+        ]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(proplists:get_value(db, Config)).
@@ -105,7 +109,14 @@ lease_fences_through_faults(Config) ->
 sigterm_hands_the_lease_over_at_once(Config) ->
     Db = proplists:get_value(db, Config),
     {ok, _} = holt_ct_postgres:sql(Db, <<"TRUNCATE holt_store">>),
-    Nodes = cluster(with_lease(Db, #{lease_ms => 3600000, poll_ms => 3600000})),
+    hands_over(Db, #{}).
+
+sigterm_hands_a_lease_in_sqlite_over(Config) ->
+    Store = holt_ct_sqlite:store(holt_ct_sqlite:new_path(Config)),
+    hands_over(proplists:get_value(db, Config), #{store => Store}).
+
+hands_over(Db, Options) ->
+    Nodes = cluster(with_lease(Db, Options#{lease_ms => 3600000, poll_ms => 3600000})),
     Pid = await_one(Nodes),
     First = node(Pid),
     [Other | _] = Nodes -- [First],
@@ -139,7 +150,7 @@ wrong_use_names_the_option(_Config) ->
 %%--------------------------------------------------------------------
 
 with_lease(Db, Options) ->
-    Singleton = Options#{child => ?CHILD, store => holt_ct_postgres:store(#{})},
+    Singleton = maps:merge(#{child => ?CHILD, store => holt_ct_postgres:store(#{})}, Options),
     [holt_ct_postgres:pool(Db), holt_singleton:child_spec(Singleton)].
 
 cluster(Children) ->

@@ -1,0 +1,390 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc What only a store in a file meets.  The entity suites have groups named `sqlite' for the rest.
+-module(holt_store_sqlite_SUITE).
+
+-include_lib("stdlib/include/assert.hrl").
+
+-compile([export_all, nowarn_export_all]).
+
+-import(holt_ct, [wait_until/1, wait_until/2, await_equal/2, badarg/1]).
+-import(holt_ct_sqlite, [new_path/1, sql/2, store/1]).
+-import(holt_ct_writer, [call/2, async/3, spawn_call/1, results/1]).
+
+-define(E, holt_ct_entity).
+-define(S, holt_store_sqlite).
+-define(WAIT_MS, 60000).
+-define(RETRY, #{retry => true, timeout => ?WAIT_MS}).
+
+suite() ->
+    [{timetrap, {minutes, 3}}].
+
+all() ->
+    [
+        format_1_opens,
+        bad_files_stay_as_they_are,
+        missing_directory_is_awaited,
+        last_user_closes_the_file,
+        moved_file_takes_no_write,
+        foreign_lock_is_an_outage,
+        work_of_a_killed_caller_never_begins,
+        mark_closes_one_kind,
+        polling_lease_stays_with_its_cluster,
+        unique_field_fails_one_row,
+        pages_use_an_index,
+        backup_is_a_snapshot,
+        wrong_use_is_explained,
+        two_os_processes_lose_nothing_in_a_kill,
+        full_disk_is_an_outage
+        | holt_ct:extended([node_with_another_file_is_refused, missing_driver_is_named])
+    ].
+
+init_per_testcase(_Case, Config) -> holt_ct_local:set_up(Config).
+end_per_testcase(_Case, _Config) -> holt_ct_local:tear_down().
+
+%% Never regenerate the fixture: it stands for the files that users have.
+format_1_opens(Config) ->
+    Path = fixture(Config),
+    Schema = "SELECT sql FROM sqlite_master ORDER BY name",
+    Before = sql(Path, Schema),
+    Options = #{indexes => [[status, total]], unique => [name]},
+    Lots = handle(Path, Options),
+    ?assertEqual([<<"b">>, <<"a">>], keys(Lots, query([], {desc, <<"total">>}))),
+    ?assertMatch({error, {invalid_row, _}}, insert(Lots, <<"c">>, #{<<"name">> => <<"tea">>})),
+    ?assertMatch({ok, T, none} when T > (1 bsl 48) + 1, ?S:acquire(Lots, <<"job">>, 1)),
+    holt_ct_local:start(#{store => store(Path)}),
+    await_equal({ok, #{n => 2, alarm => 1}}, fun() -> holt_entity:peek(?E, {cart, 7}) end),
+    %% Any change to what holt creates needs a new format.
+    New = new_path(Config),
+    ok = ?S:check(handle(New, Options), first),
+    ?assertEqual({Before, Before}, {sql(Path, Schema), sql(New, Schema)}).
+
+bad_files_stay_as_they_are(Config) ->
+    {ok, Good} = file:read_file(fixture(Config)),
+    <<Head:4096/binary, _:4096/binary, Tail/binary>> = Good,
+    Write = fun(Bytes) -> fun(Path) -> ok = file:write_file(Path, Bytes) end end,
+    Spoilers = [
+        {read_only, fun(Path) -> file:change_mode(Path, 8#444) end},
+        {foreign, Write(<<"\n">>)},
+        {foreign, Write(binary:copy(<<"some text\n">>, 1000))},
+        {foreign, fun(Path) -> sql(Path, "PRAGMA application_id = 0") end},
+        {foreign, fun(Path) -> crash_with(Path, "PRAGMA application_id = 7", Config) end},
+        {{newer_format, 2}, fun(Path) -> crash_with(Path, "PRAGMA user_version = 2", Config) end},
+        {damaged, Write(Head)},
+        {damaged, Write([Head, binary:copy(<<7>>, 4096), Tail])}
+    ],
+    Try = fun({Why, Spoil}) ->
+        Path = fixture(Config),
+        Spoil(Path),
+        Before = file:read_file(Path),
+        holt_ct_local:start(#{store => store(Path)}),
+        await_equal(Why, fun unready/0),
+        ?assertExit({{store_error, {sqlite, #{reason := Why}}}, _}, call(a, {add, n})),
+        ?assertExit({{store_error, {sqlite, #{path := Path}}}, _}, holt_entity:peek(?E, a)),
+        stop(),
+        ?assertEqual({Why, true}, {Why, Before =:= file:read_file(Path)})
+    end,
+    lists:foreach(Try, Spoilers).
+
+%% Leaves a file as after a crash, with a change that is only in its write-ahead log.
+crash_with(Path, Sql, Config) ->
+    Live = fixture(Config),
+    write(handle(Live), Sql),
+    [{ok, _} = file:copy(<<Live/binary, S/binary>>, <<Path/binary, S/binary>>) || S <- [<<>>, <<"-wal">>]].
+
+missing_directory_is_awaited(Config) ->
+    Directory = new_path(Config),
+    holt_ct_local:start(#{store => store(<<Directory/binary, "/é ?#%.db"/utf8>>)}),
+    await_equal(no_directory, fun unready/0),
+    ok = file:make_dir(Directory),
+    await_equal(ok, fun unready/0),
+    ?assertEqual(1, call(a, {add, n})).
+
+last_user_closes_the_file(Config) ->
+    Path = new_path(Config),
+    holt_ct_local:start(#{store => store(Path)}),
+    holt_ct_lots:start(#{store => store(binary_to_list(Path))}),
+    1 = call(a, {add, n}),
+    ok = holt_ct_lots:call(a, {put, #{}}),
+    ?assertMatch([_], [N || N <- registered(), lists:prefix("holt.sqlite.write", atom_to_list(N))]),
+    ?assertEqual([[2]], write(handle(Path), "PRAGMA synchronous")),
+    holt_ct_lots:stop(),
+    ?assert(filelib:is_file(<<Path/binary, "-wal">>)),
+    stop(),
+    Copy = new_path(Config),
+    ok = file:rename(Path, Copy),
+    holt_ct_local:start(#{store => store(Copy)}),
+    ?assertEqual(#{n => 1}, call(a, get)).
+
+moved_file_takes_no_write(Config) ->
+    [Path, Other] = [new_path(Config), new_path(Config)],
+    holt_ct_local:start(#{store => store(Path)}),
+    1 = call(a, {add, n}),
+    ok = file:rename(Path, Other),
+    ?assertExit({{store_error, {sqlite, #{reason := replaced}}}, _}, call(a, {add, n})),
+    ok = file:rename(Other, Path),
+    ?assertEqual(2, holt_entity:call(?E, a, {add, n}, ?RETRY)).
+
+foreign_lock_is_an_outage(Config) ->
+    Path = new_path(Config),
+    holt_ct_local:start(#{store => store(Path)}),
+    1 = call(a, {add, n}),
+    Shell = open_port({spawn_executable, os:find_executable("sqlite3")}, [{args, [Path]}]),
+    port_command(Shell, ".timeout 60000\nBEGIN IMMEDIATE;\nSELECT 'held';\n"),
+    {data, "held\n"} = holt_ct_local:received(Shell),
+    Call = async(a, {add, n}, ?RETRY),
+    ok = holt_entity:cast(?E, b, {add, n}),
+    await_problem("another program has locked"),
+    ?assertEqual({ok, #{n => 1}}, holt_entity:peek(?E, a)),
+    port_close(Shell),
+    ?assertEqual([2], results([Call])),
+    await_equal({ok, #{n => 1}}, fun() -> holt_entity:peek(?E, b) end).
+
+work_of_a_killed_caller_never_begins(Config) ->
+    #{names := #{write := Name}} = Handle = handle(new_path(Config)),
+    ok = ?S:check(Handle, first),
+    ok = sys:suspend(Name),
+    Caller = spawn(fun() -> insert(Handle, <<"a">>, #{}) end),
+    wait_until(fun() -> process_info(Caller, current_function) =:= {current_function, {gen, do_call, 4}} end),
+    await_equal({status, waiting}, fun() -> process_info(Caller, status) end),
+    holt_ct:kill(Caller),
+    ok = sys:resume(Name),
+    ?assertEqual({ok, 0, none}, ?S:acquire(Handle, <<"a">>, none)).
+
+mark_closes_one_kind(Config) ->
+    #{path := Path} = Handle = handle(new_path(Config)),
+    {ok, Token} = insert(Handle, <<"a">>, #{}),
+    sql(Path, "INSERT INTO holt_marks (kind, mark) VALUES ('lot', 'moved'), ('open', '')"),
+    ?assertEqual({error, moved}, ?S:save(Handle, <<"a">>, Token, <<>>, none)),
+    ?assertEqual({error, moved}, ?S:acquire(Handle, <<"missing">>, none)),
+    ?assertThrow({sqlite, marked}, sql(Path, "DELETE FROM holt_store")),
+    ?assertMatch({ok, _}, insert(Handle#{kind := <<"open">>}, <<"a">>, #{})).
+
+polling_lease_stays_with_its_cluster(Config) ->
+    Handle = handle(new_path(Config)),
+    [A, B, C] = [binary:copy(<<Byte>>, 8) || Byte <- [0, 200, 255]],
+    Claim = fun(Members, Ms) ->
+        Actors = iolist_to_binary(Members),
+        {ok, [IsGranted]} = holt_sqlite_lease:claim(Handle, [{Handle, {Actors, Actors, Ms}}]),
+        IsGranted
+    end,
+    ?assert(Claim([A], 600000)),
+    ?assertNot(Claim([C], 600000)),
+    ?assert(Claim([B, A], 600000)),
+    ?assert(Claim([A], 0)),
+    ?assert(Claim([C], 600000)).
+
+unique_field_fails_one_row(Config) ->
+    #{path := Path} = Handle = handle(new_path(Config), #{unique => [name]}),
+    Calls = [row(<<N>>, #{<<"name">> => Name, <<"n">> => 1}) || {N, Name} <- lists:enumerate([1, 1, nil, nil])],
+    ?assertMatch([{ok, _}, {error, {invalid_row, _}}, {ok, _}, {ok, _}], ?S:batch(Handle, save, Calls)),
+    ?assertEqual([<<1>>, <<3>>, <<4>>], keys(Handle, query([], none))),
+    ?assertMatch([{ok, _}, {ok, _} | _], ?S:batch(Handle#{kind := <<"other">>}, save, Calls)),
+    ?assertEqual({not_unique, <<"n">>}, reason(?S:check(handle(Path, #{unique => [n]}), first))).
+
+%% SQLite's count of steps stands for the time.  A scan takes several for each of the rows.
+pages_use_an_index(Config) ->
+    Plain = handle(new_path(Config)),
+    Fields = fun(N) -> #{<<"s">> => N div 1000, <<"t">> => N rem 2, <<"u">> => N} end,
+    ?S:batch(Plain, save, [row(<<N:16>>, Fields(N)) || N <- lists:seq(0, 3999)]),
+    Indexed = handle(map_get(path, Plain), #{indexes => [[s], [s, t], [u]]}),
+    Rank = fun holt_store:rank/1,
+    In = fun(Values) -> [{<<"s">>, in, lists:map(Rank, Values)}] end,
+    Range = [{<<"u">>, '>=', Rank(1)}, {<<"u">>, '<', Rank(3990)}],
+    Queries = [
+        (query(Where, Order))#{'after' := After}
+     || {Where, Order, Value} <- [
+            {In([3]), none, nil},
+            {In([2, 3]), none, nil},
+            {In([3]), {asc, <<"t">>}, 0},
+            {In([2, 3]), {desc, <<"t">>}, 1},
+            {[], {desc, <<"s">>}, 3},
+            {Range, {asc, <<"u">>}, 3500},
+            {Range, {desc, <<"u">>}, 3500}
+        ],
+        After <- [none, {Rank(Value), <<3500:16>>}]
+    ],
+    Scanned = [{Query, [_, _, _] = keys(Plain, Query)} || Query <- Queries],
+    [?assertEqual(Keys, keys(Indexed, Query)) || {Query, Keys} <- Scanned],
+    ?assertEqual([], [{Q, N} || Q <- Queries, N <- [steps(Indexed, Q)], N > 1000 orelse N =:= 0]).
+
+%% Repeats the statements of a query in SQLite's shell, since the drivers have no statistics.
+steps(#{path := Path, names := #{scan := Name}} = Handle, Query) ->
+    1 = erlang:trace_pattern({holt_sqlite_driver, query, 3}, true, []),
+    1 = erlang:trace(whereis(Name), true, [call]),
+    keys(Handle, Query),
+    1 = erlang:trace(whereis(Name), false, [call]),
+    erlang:trace_pattern({holt_sqlite_driver, query, 3}, false, []),
+    Script = <<Path/binary, ".sql">>,
+    ok = file:write_file(Script, [".stats vmstep\n" | traced(erlang:trace_delivered(all))]),
+    Output = os:cmd(lists:flatten(io_lib:format("sqlite3 -quote '~ts' < '~ts'", [Path, Script]))),
+    lists:sum([list_to_integer(N) || "VM-steps: " ++ N <- string:lexemes(Output, "\n")]).
+
+traced(Ref) ->
+    Bind = fun(Value, Sql) -> string:replace(Sql, "?", literal(Value)) end,
+    receive
+        {trace, _, call, {_, _, [_, Sql, Values]}} -> [lists:foldl(Bind, Sql, Values), ";\n" | traced(Ref)];
+        {trace_delivered, _, Ref} -> []
+    end.
+
+literal({blob, Bytes}) -> ["x'", binary:encode_hex(Bytes), "'"];
+literal(Text) when is_binary(Text) -> ["'", Text, "'"];
+literal(Integer) -> integer_to_list(Integer).
+
+backup_is_a_snapshot(Config) ->
+    [Path, To] = [new_path(Config), new_path(Config)],
+    holt_ct_local:start(#{store => store(Path)}),
+    Add = fun() -> [call(Id, {add, n}) || _ <- lists:seq(1, 50), Id <- [a, b]] end,
+    Add(),
+    Load = spawn_call(Add),
+    ok = ?S:backup(Path, #{to => To}),
+    ?assertEqual(100, lists:last(hd(results([Load])))),
+    Before = file:read_file(To),
+    ?assertEqual(eexist, reason(?S:backup(Path, #{to => To}))),
+    ?assertEqual(eexist, reason(?S:backup(Path, #{to => Path}))),
+    ?assertEqual(no_directory, reason(?S:backup(Path, #{to => [To, "/copy"]}))),
+    ?assertEqual(enoent, reason(?S:backup([To, "1"], #{to => [To, "2"]}))),
+    ?assertEqual([Before], lists:map(fun file:read_file/1, filelib:wildcard(binary_to_list(To) ++ "*"))),
+    stop(),
+    holt_ct_local:start(#{store => store(To)}),
+    [#{n := A}, #{n := B}] = [call(Id, get) || Id <- [a, b]],
+    ?assert(B >= 50 andalso lists:member(A - B, [0, 1])).
+
+wrong_use_is_explained(_Config) ->
+    Start = fun(Given) -> badarg(fun() -> holt_entity:start_link(?E, #{store => {?S, Given}}) end) end,
+    [{2, "the option path must be" ++ _}] = Start(#{}),
+    [[{2, "the option path must be" ++ _}] = Start(#{path => P}) || P <- [nil, "", ":memory:"]],
+    [{2, "there is no option repo" ++ _}] = Start(#{path => "a", repo => a}),
+    [{2, "the option indexes must be" ++ _}] = Start(#{path => "a", indexes => [status]}),
+    [{2, "the option unique must be" ++ _}] = Start(#{path => "a", unique => ['a\'']}),
+    [{1, "not the path of a file"}] = badarg(fun() -> ?S:backup(7, #{to => "a"}) end),
+    [{2, "the option to must be" ++ _}] = badarg(fun() -> ?S:backup("a", #{}) end).
+
+%% The nodes are not connected, create the file together, and keep taking each other's entity.
+two_os_processes_lose_nothing_in_a_kill(Config) ->
+    Path = new_path(Config),
+    Nodes = cluster(#{connect => false}),
+    Acknowledged = counters:new(2, []),
+    Add = fun Add(N, Node) ->
+        Count = holt_test:call(Node, holt_entity, call, [?E, a, {add, N}, ?RETRY]),
+        counters:add(Acknowledged, N, 1),
+        Count = counters:get(Acknowledged, N),
+        Add(N, Node)
+    end,
+    Clients = [
+        spawn_call(fun() -> start_on(Node, Path), catch Add(N, Node) end)
+     || {N, Node} <- lists:enumerate(Nodes)
+    ],
+    Await = fun(N) ->
+        Goal = counters:get(Acknowledged, N) + 30,
+        wait_until(fun() -> counters:get(Acknowledged, N) > Goal end, ?WAIT_MS)
+    end,
+    lists:foreach(Await, [1, 2]),
+    ?assertMatch([_], lists:append([holt_ct_log:lines(N, "created the empty") || N <- Nodes])),
+    ok = holt_test:kill(hd(Nodes)),
+    Await(2),
+    ok = holt_test:kill(lists:last(Nodes)),
+    results(Clients),
+    holt_ct_local:start(#{store => store(Path)}),
+    Unanswered = [map_get(N, call(a, get)) - counters:get(Acknowledged, N) || N <- [1, 2]],
+    ?assertEqual([], lists:usort(Unanswered) -- [0, 1]).
+
+%% The node has a small file system in a mount namespace of its own.
+full_disk_is_an_outage(Config) ->
+    Directory = binary_to_list(new_path(Config)),
+    ok = file:make_dir(Directory),
+    Exec = {os:find_executable("unshare"), ["-rm", os:find_executable("erl")]},
+    on_peer(#{exec => Exec}, fun() ->
+        "" = os:cmd("mount -t tmpfs -o size=4m tmpfs '" ++ Directory ++ "'"),
+        [Path, Filler, To] = [filename:join(Directory, Name) || Name <- ["db", "filler", "to"]],
+        Fill = fun() -> {error, enospc} = file:write_file(Filler, <<0:(8 * 5000000)>>) end,
+        holt_ct_local:set_up([]),
+        Fill(),
+        holt_ct_local:start(#{store => store(Path)}),
+        await_equal(disk_full, fun unready/0),
+        ok = file:delete(Filler),
+        1 = holt_entity:call(?E, a, {add, n}, ?RETRY),
+        Fill(),
+        Call = async(a, {add, n}, ?RETRY),
+        ok = holt_entity:cast(?E, b, {add, n}),
+        await_problem("is full"),
+        ?assertEqual({ok, #{n => 1}}, holt_entity:peek(?E, a)),
+        ?assertEqual(disk_full, reason(?S:backup(Path, #{to => To}))),
+        ?assertEqual([], filelib:wildcard(To ++ "*")),
+        ok = file:delete(Filler),
+        ?assertEqual([2], results([Call])),
+        await_equal({ok, #{n => 1}}, fun() -> holt_entity:peek(?E, b) end)
+    end).
+
+node_with_another_file_is_refused(Config) ->
+    [Old, New] = cluster(#{}),
+    start_on(Old, new_path(Config)),
+    1 = holt_test:call(Old, holt_ct_writer, call, [a, {add, n}]),
+    start_on(New, new_path(Config)),
+    await_equal({other_rows, Old}, fun() -> holt_test:call(New, fun unready/0) end),
+    wait_until(fun() -> holt_ct_log:lines(New, "to PostgreSQL with holt_entity:copy_all") =/= [] end),
+    ?assertEqual(2, holt_test:call(Old, holt_ct_writer, call, [a, {add, n}])).
+
+missing_driver_is_named(_Config) ->
+    on_peer(#{}, fun() ->
+        IsDriver = fun(Ebin) -> filelib:wildcard("{sqlite3,exqlite}.app", Ebin) =/= [] end,
+        lists:foreach(fun code:del_path/1, lists:filter(IsDriver, code:get_path())),
+        holt_ct_local:set_up([]),
+        [{2, "the SQLite store needs a driver; add {sqlite3" ++ _}] =
+            badarg(fun() -> holt_entity:start_link(?E, #{store => store("a")}) end)
+    end).
+
+%%--------------------------------------------------------------------
+
+fixture(Config) ->
+    Path = new_path(Config),
+    {ok, _} = file:copy(filename:join(proplists:get_value(data_dir, Config), "format_1.db"), Path),
+    Path.
+
+stop() -> gen_server:stop('holt.holt_ct_entity.entities').
+
+unready() ->
+    case holt_cluster:readiness() of
+        {error, [{no_store, ?E, {sqlite, #{reason := Why}}}]} -> Why;
+        {error, [{no_store, ?E, Reason}]} -> Reason;
+        Other -> Other
+    end.
+
+await_problem(Text) ->
+    Problems = fun() -> io_lib:format("~0tp", [holt_cluster:problems()]) end,
+    wait_until(fun() -> string:find(Problems(), Text) =/= nomatch end, 30000).
+
+cluster(Options) ->
+    #{nodes := Nodes} = holt_test:start_cluster(2, Options#{env => [{holt, [{default, false}]}]}),
+    lists:foreach(fun holt_ct_log:record/1, Nodes),
+    Nodes.
+
+start_on(Node, Path) ->
+    holt_test:call(Node, holt_ct_local, start, [#{store => store(Path)}]).
+
+on_peer(Options, Fun) ->
+    {ok, Peer, _} = peer:start_link(Options#{connection => standard_io, wait_boot => ?WAIT_MS}),
+    try
+        ok = peer:call(Peer, code, add_pathsz, [code:get_path()], infinity),
+        peer:call(Peer, erlang, apply, [Fun, []], infinity)
+    after
+        peer:stop(Peer)
+    end.
+
+handle(Path) -> handle(Path, #{}).
+handle(Path, Options) ->
+    {ok, Handle} = ?S:init(Options#{path => Path}, #{kind => <<"lot">>, timeout => ?WAIT_MS}),
+    Handle.
+
+write(Handle, Sql) ->
+    holt_sqlite_connection:run(Handle, write, fun(Db) -> holt_sqlite_driver:query(Db, Sql) end).
+
+row(Key, Fields) -> [Key, 0, <<"data">>, none, #{id => <<"id">>, fields => Fields}].
+insert(Handle, Key, Fields) -> apply(?S, save, [Handle | row(Key, Fields)]).
+reason({error, {sqlite, #{reason := Why}}}) -> Why.
+
+query(Where, Order) ->
+    #{where => Where, order_by => Order, 'after' => none, limit => 3, read => keys}.
+
+keys(Handle, Query) ->
+    {ok, Rows} = ?S:select(Handle, Query),
+    [Key || #{key := Key} <- Rows].
