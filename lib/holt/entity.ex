@@ -284,7 +284,8 @@ defmodule Holt.Entity do
 
   ## Options
 
-    * `:store` - `Holt.Store.Map` (default), `{Holt.Store.Postgres, options}`, or your own
+    * `:store` - `Holt.Store.Map` (default), `{Holt.Store.SQLite, options}`,
+      `{Holt.Store.Postgres, options}`, or your own
       `Holt.Store`. Like the other options, it can be set for all types with
       `config :holt, entity_defaults: [store: ...]`.
     * `:store_check` - `false` admits this node although its rows differ from its peers', for a

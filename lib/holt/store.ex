@@ -7,7 +7,9 @@ defmodule Holt.Store do
   issues a token for a key. Every later operation on that key presents the token, and fails with
   `{:error, :fenced}` once another copy has taken over. Each operation must be atomic.
 
-  holt has two stores: `Holt.Store.Map` and `Holt.Store.Postgres`. Pass your own as
+  holt has three stores: `Holt.Store.Map`, `Holt.Store.SQLite` and `Holt.Store.Postgres`.
+
+  Pass your own as
   `store: {module, options}`. The operations run in temporary processes, which are killed at the
   time limit. An exception counts as `{:error, reason}`. The entities of a node run only a few
   operations at once, as set by `:store_concurrency`.

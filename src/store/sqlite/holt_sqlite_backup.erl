@@ -8,6 +8,8 @@
 
 -export([run/3]).
 
+-include_lib("kernel/include/file.hrl").
+
 -type result() :: ok | {error, holt_sqlite_error:reason()}.
 
 %% @doc The work outlives a caller that is killed, since ProcessOne's driver must not be closed in
@@ -23,9 +25,9 @@ run(Driver, From, To) ->
 -spec back_up(holt_sqlite_driver:driver(), From :: binary(), To :: binary()) -> result().
 back_up(Driver, From, To) ->
     Partial = iolist_to_binary([To, ".partial-", binary:encode_hex(rand:bytes(4))]),
-    Copy = fun(Db) -> copy(Db, holt_sqlite_schema:inspect(Db), Partial, To) end,
     try
-        _ = value(file:read_file_info(From)),
+        #file_info{mode = Mode} = value(file:read_file_info(From)),
+        Copy = fun(Db) -> copy(Db, holt_sqlite_schema:inspect(Db), Mode, Partial, To) end,
         holt_sqlite_file:with(Driver, From, read, Copy)
     catch
         throw:{sqlite, Why} -> {error, holt_sqlite_error:reason(From, Why)}
@@ -33,14 +35,19 @@ back_up(Driver, From, To) ->
         file:delete(Partial)
     end.
 
--spec copy(holt_sqlite_driver:db(), empty | current, Partial :: binary(), To :: binary()) ->
-    result().
-copy(_Db, empty, _Partial, _To) ->
+-spec copy(holt_sqlite_driver:db(), empty | current, Mode :: integer(), Partial, To) ->
+    result()
+when
+    Partial :: binary(), To :: binary().
+copy(_Db, empty, _Mode, _Partial, _To) ->
     throw({sqlite, foreign});
-copy(Db, current, Partial, To) ->
+copy(Db, current, Mode, Partial, To) ->
     try
         ok = check_free(To),
         ok = holt_sqlite_file:check_directory(filename:dirname(To)),
+        ok = value(file:write_file(Partial, <<>>, [exclusive])),
+        %% Some file systems have no modes.
+        _ = file:change_mode(Partial, Mode band 8#777 bor 8#600),
         [] = holt_sqlite_driver:query(Db, "VACUUM INTO ?1", [Partial]),
         ok = sync(Partial, [read, write]),
         ok = publish(Partial, To),

@@ -25,6 +25,8 @@
 -define(LOCK_WAIT_MS, 1000).
 -define(TURN_MS, 100).
 -define(PAUSE_MS, 2).
+%% A file that has users is looked for at most this often.
+-define(TRUSTED_MS, 100).
 %% Finding damage again may take a read of the whole file.
 -define(DAMAGED_MS, 2000).
 
@@ -52,6 +54,7 @@
     file = none :: {Path :: binary(), holt_sqlite_file:identity()} | none,
     readers = [] :: [atom()],
     users = #{} :: #{pid() => reference()},
+    trusted_until :: integer(),
     damaged_until :: integer(),
     turn :: {BeganMs :: integer(), LastWriteMs :: integer()}
 }).
@@ -138,7 +141,7 @@ start_link(Name) ->
 init([]) ->
     _ = process_flag(trap_exit, true),
     Now = holt_deadline:now_ms(),
-    {ok, #state{damaged_until = Now, turn = {Now, Now}}, ?IDLE_MS}.
+    {ok, #state{trusted_until = Now, damaged_until = Now, turn = {Now, Now}}, ?IDLE_MS}.
 
 %% @private
 -spec handle_call(term(), gen_server:from(), #state{}) ->
@@ -146,10 +149,10 @@ init([]) ->
     | {stop, normal, #state{}}
     | {stop, normal, ok, #state{}}.
 handle_call({write, Handle, Mode, Work}, {Caller, _}, #state{users = Users} = State) ->
-    case is_replaced(State) of
-        true when map_size(Users) =:= 0 -> {stop, normal, State};
-        true -> reply({{failed, replaced}, State});
-        false -> reply(write(Handle, transaction(Mode, Caller, Work), State))
+    case check_file(holt_deadline:now_ms(), State) of
+        replaced when map_size(Users) =:= 0 -> {stop, normal, State};
+        replaced -> reply({{failed, replaced}, State});
+        Checked -> reply(write(Handle, transaction(Mode, Caller, Work), Checked))
     end;
 handle_call({read, #{indexes := Indexes}, Work}, {Caller, _}, #state{db = Db} = State) when
     is_map_key(Indexes, State#state.prepared)
@@ -224,6 +227,17 @@ idle_ms(#state{db = Db, file = none}) when Db =/= none -> infinity;
 idle_ms(_Unused) -> ?IDLE_MS.
 
 %% SQLite would go on writing to a file that no later start can find.
+-spec check_file(NowMs :: integer(), #state{}) -> #state{} | replaced.
+check_file(Now, #state{users = Users, trusted_until = Until} = State) when
+    map_size(Users) > 0, Now < Until
+->
+    State;
+check_file(Now, State) ->
+    case is_replaced(State) of
+        true -> replaced;
+        false -> State#state{trusted_until = Now + ?TRUSTED_MS}
+    end.
+
 -spec is_replaced(#state{}) -> boolean().
 is_replaced(#state{file = none}) -> false;
 is_replaced(#state{file = {Path, Identity}}) -> holt_sqlite_file:identity(Path) =/= Identity.

@@ -166,7 +166,11 @@ tests_see_only_their_own_rows(Config) ->
     Other = fun() -> {call(other, {put, #{status => open}}), found(#{status => open})} end,
     ?assertEqual([{ok, [other]}], holt_ct_writer:results([holt_ct_writer:spawn_call(Other)])),
     ?assertEqual({[mine], [mine]}, {found(#{status => open}), found(#{})}),
-    ?assertMatch([_], holt_ct_lots:sql(Config, "SELECT token FROM holt_store WHERE id = 'mine'")).
+    Mine = "SELECT token FROM holt_store WHERE id = 'mine'",
+    case holt_ct_sqlite:path() of
+        none -> ?assertMatch([_], holt_ct_lots:sql(Config, Mine));
+        Path -> ?assertMatch([_], holt_ct_sqlite:sql(Path, Mine))
+    end.
 
 cursors_are_safe_in_a_url(Config) ->
     start(Config, #{}),

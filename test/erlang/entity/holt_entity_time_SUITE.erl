@@ -14,6 +14,12 @@ suite() ->
     [{timetrap, {minutes, 2}}].
 
 all() ->
+    cases() ++ holt_ct:extended([{group, sqlite}]).
+
+groups() ->
+    [{sqlite, cases() -- [clock_reaches_other_nodes]}].
+
+cases() ->
     [
         late_alarm_knows_its_time_without_a_sandbox,
         due_at_lasts_through_continuations_only,
@@ -34,7 +40,11 @@ all() ->
         misuse_is_explained
     ] ++ holt_ct:extended([endless_alarm_ends_in_a_timeout]).
 
+init_per_group(sqlite, Config) -> Config.
+end_per_group(sqlite, _Config) -> ok.
+
 init_per_testcase(_Case, Config) ->
+    ok = holt_ct_sqlite:set_up(Config),
     {ok, _} = application:ensure_all_started(holt),
     Config.
 
@@ -256,7 +266,7 @@ endless_alarm_ends_in_a_timeout(_Config) ->
 
 %% Returns the test, and the time in an hour.
 start(Type, Options) ->
-    All = maps:merge(#{sandbox => true, settle_ms => 1}, Options),
+    All = maps:merge(holt_ct_sqlite:over(#{sandbox => true, settle_ms => 1}), Options),
     {ok, Pid} = holt_entity:start_link(Type, All),
     put({type, Type}, Pid),
     {self(), holt_entity:now() + ?HOUR}.

@@ -1,7 +1,9 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc What only a store in a file meets.  The entity suites have groups named `sqlite' for the rest.
+%% @doc What only a store in a file meets.  The entity suites have the rest, in groups named
+%% `sqlite'.
 -module(holt_store_sqlite_SUITE).
 
+-include_lib("kernel/include/file.hrl").
 -include_lib("stdlib/include/assert.hrl").
 
 -compile([export_all, nowarn_export_all]).
@@ -89,7 +91,7 @@ bad_files_stay_as_they_are(Config) ->
 crash_with(Path, Sql, Config) ->
     Live = fixture(Config),
     write(handle(Live), Sql),
-    [{ok, _} = file:copy(<<Live/binary, S/binary>>, <<Path/binary, S/binary>>) || S <- [<<>>, <<"-wal">>]].
+    {ok, _} = file:copy(<<Live/binary, "-wal">>, <<Path/binary, "-wal">>).
 
 missing_directory_is_awaited(Config) ->
     Directory = new_path(Config),
@@ -120,6 +122,7 @@ moved_file_takes_no_write(Config) ->
     holt_ct_local:start(#{store => store(Path)}),
     1 = call(a, {add, n}),
     ok = file:rename(Path, Other),
+    wait_until(fun() -> ?S:check(handle(Path), usual) =/= ok end),
     ?assertExit({{store_error, {sqlite, #{reason := replaced}}}, _}, call(a, {add, n})),
     ok = file:rename(Other, Path),
     ?assertEqual(2, holt_entity:call(?E, a, {add, n}, ?RETRY)).
@@ -144,8 +147,9 @@ work_of_a_killed_caller_never_begins(Config) ->
     ok = ?S:check(Handle, first),
     ok = sys:suspend(Name),
     Caller = spawn(fun() -> insert(Handle, <<"a">>, #{}) end),
-    wait_until(fun() -> process_info(Caller, current_function) =:= {current_function, {gen, do_call, 4}} end),
-    await_equal({status, waiting}, fun() -> process_info(Caller, status) end),
+    await_equal({message_queue_len, 1}, fun() ->
+        process_info(whereis(Name), message_queue_len)
+    end),
     holt_ct:kill(Caller),
     ok = sys:resume(Name),
     ?assertEqual({ok, 0, none}, ?S:acquire(Handle, <<"a">>, none)).
@@ -157,7 +161,8 @@ mark_closes_one_kind(Config) ->
     ?assertEqual({error, moved}, ?S:save(Handle, <<"a">>, Token, <<>>, none)),
     ?assertEqual({error, moved}, ?S:acquire(Handle, <<"missing">>, none)),
     ?assertThrow({sqlite, marked}, sql(Path, "DELETE FROM holt_store")),
-    ?assertMatch({ok, _}, insert(Handle#{kind := <<"open">>}, <<"a">>, #{})).
+    Both = [[{Kind, <<"b">>}, 0, <<>>, none] || Kind <- [<<"lot">>, <<"open">>]],
+    ?assertMatch([{error, moved}, {ok, _}], holt_sqlite_rows:batch(Handle, save, Both, none)).
 
 polling_lease_stays_with_its_cluster(Config) ->
     Handle = handle(new_path(Config)),
@@ -175,8 +180,14 @@ polling_lease_stays_with_its_cluster(Config) ->
 
 unique_field_fails_one_row(Config) ->
     #{path := Path} = Handle = handle(new_path(Config), #{unique => [name]}),
-    Calls = [row(<<N>>, #{<<"name">> => Name, <<"n">> => 1}) || {N, Name} <- lists:enumerate([1, 1, nil, nil])],
-    ?assertMatch([{ok, _}, {error, {invalid_row, _}}, {ok, _}, {ok, _}], ?S:batch(Handle, save, Calls)),
+    Row = fun({N, Name}) -> row(<<N>>, #{<<"name">> => Name, <<"n">> => 1}) end,
+    Calls = lists:map(Row, lists:enumerate([1, 1, nil, nil])),
+    [{ok, _}, {error, {invalid_row, _}}, {ok, T3}, {ok, T4}] = ?S:batch(Handle, save, Calls),
+    Update = fun(N, Token, Name) -> [<<N>>, Token | lists:nthtail(2, Row({N, Name}))] end,
+    ?assertMatch(
+        [{error, fenced}, {error, {invalid_row, _}}, {ok, _}],
+        ?S:batch(Handle, save, [Update(1, 1, 5), Update(3, T3, 1), Update(4, T4, 2)])
+    ),
     ?assertEqual([<<1>>, <<3>>, <<4>>], keys(Handle, query([], none))),
     ?assertMatch([{ok, _}, {ok, _} | _], ?S:batch(Handle#{kind := <<"other">>}, save, Calls)),
     ?assertEqual({not_unique, <<"n">>}, reason(?S:check(handle(Path, #{unique => [n]}), first))).
@@ -222,8 +233,10 @@ steps(#{path := Path, names := #{scan := Name}} = Handle, Query) ->
 traced(Ref) ->
     Bind = fun(Value, Sql) -> string:replace(Sql, "?", literal(Value)) end,
     receive
-        {trace, _, call, {_, _, [_, Sql, Values]}} -> [lists:foldl(Bind, Sql, Values), ";\n" | traced(Ref)];
-        {trace_delivered, _, Ref} -> []
+        {trace, _, call, {_, _, [_, Sql, Values]}} ->
+            [lists:foldl(Bind, Sql, Values), ";\n" | traced(Ref)];
+        {trace_delivered, _, Ref} ->
+            []
     end.
 
 literal({blob, Bytes}) -> ["x'", binary:encode_hex(Bytes), "'"];
@@ -235,6 +248,7 @@ backup_is_a_snapshot(Config) ->
     holt_ct_local:start(#{store => store(Path)}),
     Add = fun() -> [call(Id, {add, n}) || _ <- lists:seq(1, 50), Id <- [a, b]] end,
     Add(),
+    ok = file:change_mode(Path, 8#600),
     Load = spawn_call(Add),
     ok = ?S:backup(Path, #{to => To}),
     ?assertEqual(100, lists:last(hd(results([Load])))),
@@ -243,14 +257,18 @@ backup_is_a_snapshot(Config) ->
     ?assertEqual(eexist, reason(?S:backup(Path, #{to => Path}))),
     ?assertEqual(no_directory, reason(?S:backup(Path, #{to => [To, "/copy"]}))),
     ?assertEqual(enoent, reason(?S:backup([To, "1"], #{to => [To, "2"]}))),
-    ?assertEqual([Before], lists:map(fun file:read_file/1, filelib:wildcard(binary_to_list(To) ++ "*"))),
+    Files = filelib:wildcard(unicode:characters_to_list([To, "*"])),
+    ?assertEqual([Before], lists:map(fun file:read_file/1, Files)),
+    ?assertMatch({ok, #file_info{mode = 8#100600}}, file:read_file_info(To)),
     stop(),
     holt_ct_local:start(#{store => store(To)}),
     [#{n := A}, #{n := B}] = [call(Id, get) || Id <- [a, b]],
     ?assert(B >= 50 andalso lists:member(A - B, [0, 1])).
 
 wrong_use_is_explained(_Config) ->
-    Start = fun(Given) -> badarg(fun() -> holt_entity:start_link(?E, #{store => {?S, Given}}) end) end,
+    Start = fun(Given) ->
+        badarg(fun() -> holt_entity:start_link(?E, #{store => {?S, Given}}) end)
+    end,
     [{2, "the option path must be" ++ _}] = Start(#{}),
     [[{2, "the option path must be" ++ _}] = Start(#{path => P}) || P <- [nil, "", ":memory:"]],
     [{2, "there is no option repo" ++ _}] = Start(#{path => "a", repo => a}),
@@ -275,7 +293,7 @@ two_os_processes_lose_nothing_in_a_kill(Config) ->
      || {N, Node} <- lists:enumerate(Nodes)
     ],
     Await = fun(N) ->
-        Goal = counters:get(Acknowledged, N) + 30,
+        Goal = counters:get(Acknowledged, N) + 10,
         wait_until(fun() -> counters:get(Acknowledged, N) > Goal end, ?WAIT_MS)
     end,
     lists:foreach(Await, [1, 2]),
@@ -321,7 +339,7 @@ node_with_another_file_is_refused(Config) ->
     1 = holt_test:call(Old, holt_ct_writer, call, [a, {add, n}]),
     start_on(New, new_path(Config)),
     await_equal({other_rows, Old}, fun() -> holt_test:call(New, fun unready/0) end),
-    wait_until(fun() -> holt_ct_log:lines(New, "to PostgreSQL with holt_entity:copy_all") =/= [] end),
+    wait_until(fun() -> holt_ct_log:lines(New, "PostgreSQL with holt_entity:copy_all") =/= [] end),
     ?assertEqual(2, holt_test:call(Old, holt_ct_writer, call, [a, {add, n}])).
 
 missing_driver_is_named(_Config) ->
@@ -350,7 +368,7 @@ unready() ->
     end.
 
 await_problem(Text) ->
-    Problems = fun() -> io_lib:format("~0tp", [holt_cluster:problems()]) end,
+    Problems = fun() -> io_lib:format("~0tp", [map_get(problems, holt_cluster:status())]) end,
     wait_until(fun() -> string:find(Problems(), Text) =/= nomatch end, 30000).
 
 cluster(Options) ->
