@@ -6,10 +6,10 @@
 %% `{error, fenced}' once another copy has taken over. Each operation must be atomic.
 %%
 %% holt has three stores: {@link holt_store_map}, {@link holt_store_sqlite} and
-%% {@link holt_store_postgres}. Pass your own as
-%% `store => {Module, Options}'. The operations run in temporary processes, which are killed at the
-%% time limit. An exception counts as `{error, Reason}'. The entities of a node run only a few
-%% operations at once, as set by `store_concurrency'.
+%% {@link holt_store_postgres}. Pass your own as `store => {Module, Options}'. The operations run in
+%% temporary processes, which are killed at the time limit. An exception counts as
+%% `{error, Reason}'. The entities of a node run only a few operations at once, as
+%% set by `store_concurrency'.
 %%
 %% == Callbacks ==
 %%

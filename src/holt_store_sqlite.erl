@@ -145,9 +145,10 @@ holt_features(#{path := Path, indexes := Indexes}) ->
     }.
 
 %% @private
+%% Only a real write shows that the disk is full.
 -spec check(handle(), holt_store_health:question()) -> ok | {error, term()}.
 check(Handle, _Question) ->
-    run(Handle, write, fun(_Db) -> ok end).
+    put_probe(Handle, <<"check">>).
 
 %% @private
 -spec classify(handle(), Reason :: term()) -> holt_store:error_class().

@@ -9,10 +9,9 @@ defmodule Holt.Store do
 
   holt has three stores: `Holt.Store.Map`, `Holt.Store.SQLite` and `Holt.Store.Postgres`.
 
-  Pass your own as
-  `store: {module, options}`. The operations run in temporary processes, which are killed at the
-  time limit. An exception counts as `{:error, reason}`. The entities of a node run only a few
-  operations at once, as set by `:store_concurrency`.
+  Pass your own as `store: {module, options}`. The operations run in temporary processes, which are
+  killed at the time limit. An exception counts as `{:error, reason}`. The entities of a node run
+  only a few operations at once, as set by `:store_concurrency`.
 
   With the callbacks of `Holt.Store.Check`, holt refuses a node whose rows differ from its peers'.
 

@@ -33,7 +33,7 @@ defmodule Holt.SQLiteTest do
     stop_supervised!(:first)
     start_supervised!(Invoice)
     assert put(1, %{}) == %{total: 5}
-    assert ExUnit.CaptureIO.capture_io(&Holt.Cluster.print_status/0) =~ "SQLite (#{directory}"
+    assert ExUnit.CaptureIO.capture_io(&Holt.Cluster.overview/0) =~ "SQLite (#{directory}"
   end
 
   test "a backup has the states and the indexes", %{directory: directory} do
