@@ -147,12 +147,29 @@ sign(Signatures, #{scope := Scope} = Handle) ->
     case write(Handle, Signatures) of
         {ok, AreStored} ->
             ok = holt_postgres_witness:note_support(AreStored, Handle),
-            Kept = maps:filter(fun(_Signature, Until) -> Until > Began end, valid(Handle)),
-            Signed = maps:from_keys(Signatures, Began + holt_signature:valid_ms()),
-            holt_node_facts:put({?MODULE, valid, Scope}, maps:merge(Kept, Signed));
+            Lasts = AreStored orelse lacks_signatures(Handle),
+            holt_node_facts:put({?MODULE, valid, Scope}, renewed(Lasts, Signatures, Began, Handle));
         {error, Reason} ->
             {error, Reason}
     end.
+
+%% After a refusal that may pass, the next load or save signs again.
+-spec renewed(Lasts :: boolean(), [signature()], BeganMs :: integer(), handle()) -> map().
+renewed(true, Signatures, Began, Handle) ->
+    Kept = maps:filter(fun(_Signature, Until) -> Until > Began end, valid(Handle)),
+    maps:merge(Kept, maps:from_keys(Signatures, Began + holt_signature:valid_ms()));
+renewed(false, Signatures, Began, _Handle) ->
+    maps:from_keys(Signatures, Began - ?UNSIGNED_MS).
+
+%% A trigger that pauses all writes gives the same errors as a table that takes no signature.  But
+%% that table has had none lately, so no other node relies on them.
+-spec lacks_signatures(handle()) -> boolean().
+lacks_signatures(#{quoted_table := Table} = Handle) ->
+    Sql = <<
+        "SELECT token FROM ", Table/binary,
+        " WHERE kind = '$holt_nodes' AND lease_until > now() - interval '1 day' LIMIT 1"
+    >>,
+    holt_postgres_query:send_text(Handle, Sql, []) =:= {ok, []}.
 
 %% @doc Stores up to 128 signatures.
 %%

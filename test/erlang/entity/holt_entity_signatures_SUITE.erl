@@ -31,6 +31,7 @@ all() ->
         lost_signer_stops_migrate_all,
         load_begins_before_the_call,
         passing_error_lets_no_load_go_unsigned,
+        first_load_after_a_pause_of_writes_is_signed,
         rows_of_signatures_are_reused_and_not_awaited
     ] ++
         holt_ct:extended([
@@ -175,6 +176,17 @@ passing_error_lets_no_load_go_unsigned(Config) ->
     ?assertMatch([{error, {{store_error, #{pg_code := <<"53100">>}}, _}}], add(Script, [a])),
     ok = call(Script, holt_ct_postgres, fault, [none]),
     ?assertEqual([2], add(Script, [a])).
+
+%% The pause begins between a load and its signature.
+first_load_after_a_pause_of_writes_is_signed(Config) ->
+    [Server, Script] = [lone_node(#{}, Config) || _ <- [server, script]],
+    [1] = add(Server, [a, b]),
+    Before = signatures(Config),
+    holt_entity_rejection_SUITE:refuse("BEFORE INSERT ON holt_store", "P0001", Config),
+    [1] = read(Script, [a]),
+    sql(Config, "DROP TRIGGER refusal ON holt_store"),
+    [1] = read(Script, [b]),
+    ?assert(signatures(Config) > Before).
 
 load_with_valid_signature_passes_hung_renewal(Config) ->
     A = lone_node(#{store_ms => 10 * ?WAIT_MS}, Config),
