@@ -51,8 +51,8 @@
 %% PostgreSQL's error. That ends a call's `retry' and drops an ordinary cast. After any other error
 %% those are repeated, but casts only for five minutes if it is `rejected' and the checks pass.
 %%
-%% After PostgreSQL's error, holt saves and deletes the id `$holt_check', unless the store refuses
-%% that id. If this fails with the same code, the store has an outage and casts wait.
+%% After PostgreSQL's error, holt saves the row without the change. If that fails with the same
+%% code, and no other entity's save succeeds, the store has an outage and casts wait.
 %%
 %% == Health checks ==
 %%

@@ -123,7 +123,7 @@ parse(Module, Options) ->
             row_bytes_max => holt_entity_store:row_bytes_max(Bytes, Store),
             counters => holt_entity_metrics:new(),
             store := holt_entity_store:for_entities(
-                map_get(store_concurrency, Own), fun holt_entity_due:trial_row/1, Store
+                map_get(store_concurrency, Own), fun holt_entity_due:trial_row/2, Store
             ),
             handoff_ms => map_get(handoff_ms, Children),
             placement => Placement,

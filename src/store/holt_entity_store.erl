@@ -21,9 +21,9 @@
 -export([survey/1, check_policy/1, describe/1, explain/1]).
 %% For the processes that the types of a store share
 -export([profile/1, writer/1, poller/1, monitor/1, leases/1, timeout/1, most_patient/1, perform/2]).
--export([group/1, trial_row/1]).
+-export([group/1, trial/1, trial_row/2]).
 
--export_type([store/0, id/0, group/0, table/0, call/0, read/0, failure/0, result/0]).
+-export_type([store/0, id/0, group/0, table/0, call/0, read/0, failure/0, result/0, token/0]).
 
 -include("core/holt_writer.hrl").
 
@@ -56,7 +56,7 @@
 %% The stores whose outage is one problem: those with one pool and table, or with one custom module
 %% and its options.
 -type group() :: {Writer :: atom(), holt_cluster:store()}.
--type trial_row() :: fun((UnixMs :: integer()) -> {binary(), holt_store:due()}).
+-type trial_row() :: fun((binary() | none, UnixMs :: integer()) -> {binary(), holt_store:due()}).
 -type table() :: {Monitor :: atom(), Ms :: pos_integer(), BatchGroup :: term()}.
 %% The arguments of the store's callback, after the handle.
 -type call() :: {store(), Arguments :: [term(), ...]}.
@@ -65,9 +65,10 @@
 %% A save's result has the size of its row.
 -type result() ::
     success()
-    | {ok, holt_store:token(), Bytes :: non_neg_integer()}
+    | {ok, token(), DataOrBytes :: binary() | none | non_neg_integer()}
     | failure()
-    | {in_doubt, holt_store:token(), failure()}.
+    | {in_doubt, token(), failure()}.
+-type token() :: holt_store:token() | holt_store_rewrite:token().
 %% `due' returns a page for each search.  Several need the feature `shared_due'.
 -type read() ::
     {due, [{store(), After :: holt_store:alarm()}, ...], NowMs :: integer(), Max :: pos_integer()}
@@ -534,8 +535,14 @@ leases(#store{leases = Name}) -> Name.
 -spec group(store()) -> group().
 group(#store{writer = Writer} = Store) -> {Writer, describe(Store)}.
 
--spec trial_row(store()) -> {binary(), holt_store:due()}.
-trial_row(#store{trial_row = Make}) -> Make(os:system_time(millisecond)).
+%% @doc Returns how {@link holt_store_trial} tests the store.  A test's refusals get no trial.
+-spec trial(store()) -> own_row | rewrite | none.
+trial(#store{owner = none} = Store) when ?HAS(trial, Store) -> own_row;
+trial(#store{owner = none} = Store) when not ?HAS(store, Store) -> rewrite;
+trial(_Store) -> none.
+
+-spec trial_row(Stored :: binary() | none, store()) -> {binary(), holt_store:due()}.
+trial_row(Stored, #store{trial_row = Make}) -> Make(Stored, os:system_time(millisecond)).
 
 -spec timeout(store()) -> pos_integer().
 timeout(#store{ms = Ms}) -> Ms.

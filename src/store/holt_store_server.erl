@@ -89,11 +89,10 @@ is_monitored(_SingletonOrSandbox) ->
     false.
 
 %% @doc Returns a table's status, and the casts that would change anything.
--spec table(store()) ->
-    #{status := holt_store_status:status(), awaits := [term()], takes_own_id := boolean()}.
+-spec table(store()) -> #{status := holt_store_status:status(), awaits := [term()]}.
 table(Store) ->
     case holt_node_facts:get({?MODULE, table, holt_entity_store:monitor(Store)}) of
-        none -> #{status => none, awaits => [called], takes_own_id => false};
+        none -> #{status => none, awaits => [called]};
         Table -> Table
     end.
 
@@ -273,11 +272,7 @@ publish(#data{name = Name, health = Health, status = Status, is_called = IsCalle
         Result <- [ok, error],
         lists:member(holt_store_health:awaits(Health), [Result, any])
     ],
-    Table = #{
-        status => Status,
-        awaits => [called || not IsCalled] ++ Results,
-        takes_own_id => Health =/= none andalso holt_store_health:question(Health) =/= read
-    },
+    Table = #{status => Status, awaits => [called || not IsCalled] ++ Results},
     ok = holt_node_facts:put({?MODULE, table, Name}, Table),
     Data.
 

@@ -4,8 +4,8 @@
 %%
 %% PostgreSQL's error does not tell.  A trigger that pauses all writes, an audit table without a
 %% partition and the stop before a wraparound have the same codes as a bad row.  So a <em>trial</em>
-%% inserts, changes and deletes a blank row of that type.  Rewriting the refused row as it is would
-%% miss a trigger that fires only for changed data.
+%% inserts, changes and deletes a blank row of that type.  A custom store gets
+%% {@link holt_store_rewrite} instead.
 %%
 %% A row that a failed trial leaves behind is due soon, and the poller has it removed.
 -module(holt_store_trial).
@@ -18,27 +18,25 @@
 -type store() :: holt_entity_store:store().
 -type result() :: holt_entity_store:result().
 
-%% @doc Runs one trial for these refusals, and returns its result for each.
+%% @doc Returns a trial's result for each refusal.
 -spec run([holt_entity_store:call(), ...]) -> [result(), ...].
 run([{Store, _} | _] = Refusals) ->
-    {Saved, Deleted} =
-        case map_get(takes_own_id, holt_store_server:table(Store)) of
-            true -> write(key(Store), Store);
-            false -> {ok, ok}
-        end,
-    Result = fun
-        ({_, [delete, Reason]}) -> report(Reason, Deleted, Store);
-        ({_, [_LoadOrSave, Reason]}) -> report(Reason, Saved, Store)
-    end,
-    lists:map(Result, Refusals).
+    run(holt_entity_store:trial(Store), [Refusal || {_Store, Refusal} <- Refusals], Store).
 
-%% A custom store has been told of only one id of holt's own.
--spec key(store()) -> holt_store:key().
-key(Store) ->
-    case holt_entity_store:has(trial, Store) of
-        true -> holt_entity_key:of_trial(rand:uniform(?KEYS));
-        false -> holt_entity_key:of_check()
-    end.
+%% Where no trial is possible, the code decides, and a noted outage stays.  Casts outlast a refused
+%% load in any case.
+-spec run(own_row | rewrite | none, [list(), ...], store()) -> [result(), ...].
+run(own_row, Refusals, Store) ->
+    {Saved, Deleted} = write(holt_entity_key:of_trial(rand:uniform(?KEYS)), Store),
+    Result = fun
+        ([delete, Reason | _]) -> report(Reason, Deleted, Store);
+        ([_LoadOrSave, Reason | _]) -> report(Reason, Saved, Store)
+    end,
+    lists:map(Result, Refusals);
+run(rewrite, [[Work, Reason, Key, Token]], Store) when Work =/= acquire ->
+    [report(Reason, holt_store_rewrite:run(Key, Token, Store), Store)];
+run(_Impossible, Refusals, _Store) ->
+    [ok || _ <- Refusals].
 
 -spec write(holt_store:key(), store()) -> {Saved :: result(), Deleted :: result()}.
 write(Key, Store) ->
@@ -49,7 +47,7 @@ write(Key, Store) ->
 
 -spec save(Acquired :: result(), holt_store:key(), store()) -> result().
 save({ok, Token, _Data}, Key, Store) ->
-    {Data, Due} = holt_entity_store:trial_row(Store),
+    {Data, Due} = holt_entity_store:trial_row(none, Store),
     perform(save, [Key, Token, Data, Due], Store);
 save(Failure, _Key, _Store) ->
     Failure.

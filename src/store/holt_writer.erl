@@ -153,8 +153,11 @@ handle_info(_Message, Data) ->
 -spec perform(holt_writer_lanes:work(), [holt_entity_store:call(), ...]) -> no_return().
 perform(trial, Refusals) ->
     exit({results, holt_store_trial:run(Refusals)});
-perform(Operation, Calls) ->
-    exit({results, holt_entity_store:perform(Operation, Calls)}).
+perform(Operation, [{Store, _} | _] = Calls) ->
+    case Operation =/= read andalso holt_entity_store:trial(Store) of
+        rewrite -> exit({results, holt_store_rewrite:perform(Operation, Calls)});
+        _ -> exit({results, holt_entity_store:perform(Operation, Calls)})
+    end.
 
 -spec results(ExitReason :: term()) -> [holt_entity_store:result()] | {crashed, term()}.
 results({results, Results}) -> Results;

@@ -5,7 +5,7 @@
 %% left, or to remove the row.  All times are Unix milliseconds.
 -module(holt_entity_due).
 
--export([of_row/4, of_placeholder/1, trial_row/1, stamp/3]).
+-export([of_row/4, of_placeholder/1, trial_row/2, stamp/3]).
 -export([keep_for/3, is_expired/3, first_time/2, is_needless/2, may_be_blank/1]).
 
 %% An entity that lives has dealt with its casts by then.
@@ -85,11 +85,19 @@ stamp(#{expire_ms := ExpireMs}, Now, #{marks := Marks} = Row) ->
 of_placeholder(Now) ->
     (Now + ?PLACEHOLDER_MS) bor ?BLANK_BITS.
 
-%% @doc Returns a row for {@link holt_store_trial}, with its time.  It means the same as a
-%% placeholder, but differs from that and from the row of an earlier trial.
--spec trial_row(Now :: integer()) -> {binary(), holt_store:due()}.
-trial_row(Now) ->
-    {holt_entity_row:encode((holt_entity_row:blank(0))#{horizon := Now}), of_placeholder(Now)}.
+%% @doc Returns a row for {@link holt_store_trial}, with its time.  It means the same as the stored
+%% one, but has other bytes, since a trigger may fire only for changed data.  The entity of a row
+%% that is due early stores the right time.
+-spec trial_row(Stored :: binary() | none, Now :: integer()) -> {binary(), holt_store:due()}.
+trial_row(none, Now) ->
+    {holt_entity_row:encode((holt_entity_row:blank(0))#{horizon := Now}), of_placeholder(Now)};
+trial_row(Stored, Now) ->
+    case holt_entity_row:decode(Stored) of
+        {ok, #{horizon := Horizon} = Row} ->
+            {holt_entity_row:encode(Row#{horizon := Horizon + 1}), Now bor ?BLANK_BITS};
+        {error, _} ->
+            {Stored, Now}
+    end.
 
 -spec has_streams(row()) -> boolean().
 has_streams(#{outbox := Outbox, inbox := Inbox}) ->

@@ -35,6 +35,7 @@ needs_trial(Reason) -> is_of_row(Reason) andalso holt_postgres_error:is_of_one_r
 -spec judge_trial(Reason :: term(), holt_entity_store:result()) ->
     passed | refused | undecided | other_error.
 judge_trial(_Reason, ok) -> passed;
+judge_trial(_Reason, {ok, _Token, _Bytes}) -> passed;
 judge_trial(Reason, {in_doubt, _Token, Failure}) -> judge_trial(Reason, Failure);
 judge_trial(_Reason, fenced) -> undecided;
 judge_trial(_Reason, {transient, _}) -> undecided;

@@ -56,7 +56,7 @@
 -record(copy, {
     profile :: #profile{},
     key :: binary(),
-    token = none :: holt_store:token() | none,
+    token = none :: holt_entity_store:token() | none,
     running = none :: #job{} | none,
     began_ms = 0 :: integer(),
     waiting = none :: #job{} | none,
@@ -141,8 +141,8 @@ cancel(Copy) ->
 -spec start(NowMs :: integer(), copy()) -> {[term()], copy()} | expired.
 start(Now, #copy{waiting = #job{operation = acquire, until = Until}}) when Until < Now ->
     expired;
-start(Now, #copy{waiting = Job, trial = {due, Refusal, _}} = Copy) ->
-    {[work(Job), Refusal], Copy#copy{running = Job, began_ms = Now, waiting = none}};
+start(Now, #copy{waiting = Job, key = Key, token = Token, trial = {due, Refusal, _}} = Copy) ->
+    {[work(Job), Refusal, Key, Token], Copy#copy{running = Job, began_ms = Now, waiting = none}};
 start(Now, #copy{waiting = Job, key = Key, token = Token} = Copy) ->
     Arguments =
         case Job#job.operation of
@@ -161,6 +161,8 @@ start(Now, #copy{waiting = Job, key = Key, token = Token} = Copy) ->
     | {pause, Ms :: pos_integer(), copy()}
     | {again, copy()}
     | {remember, holt_writer_rejections:rejection(), {[ack()], copy()}}.
+finish(Result, _Duration, Now, #copy{trial = {due, _, _}, token = {_, _}} = Copy) ->
+    end_rewrite(Result, Now, Copy);
 finish(Result, _Duration, Now, #copy{trial = {due, Refusal, _}} = Copy) ->
     end_trial(holt_store_error:judge_trial(Refusal, Result), Now, Copy);
 finish(ok, _Duration, _Now, #copy{began_ms = Ms} = Copy) ->
@@ -218,6 +220,21 @@ needs_trial(Reason, #copy{running = #job{parts = []} = Job}) ->
     not lists:member(work(Job), [read, renew]) andalso holt_store_error:needs_trial(Reason);
 needs_trial(_Reason, _Merged) ->
     false.
+
+%% A rewrite without a clear answer may yet run, and undo a later save if the store keeps its token.
+-spec end_rewrite(holt_entity_store:result(), NowMs :: integer(), copy()) ->
+    {[ack()], copy()} | {pause, Ms :: pos_integer(), copy()} | {again, copy()}.
+end_rewrite({ok, Token, _Bytes}, Now, Copy) ->
+    end_trial(passed, Now, Copy#copy{token = Token});
+end_rewrite(ok, Now, Copy) ->
+    end_trial(passed, Now, Copy);
+end_rewrite({transient, _Reason}, Now, Copy) ->
+    end_trial(undecided, Now, Copy);
+end_rewrite(Failure, Now, #copy{trial = {due, Refusal, _}} = Copy) ->
+    case holt_store_error:cause(Failure) of
+        row -> end_trial(holt_store_error:judge_trial(Refusal, Failure), Now, Copy);
+        _ -> end_trial(refused, Now, Copy)
+    end.
 
 -spec end_trial(passed | refused | undecided | other_error, NowMs :: integer(), copy()) ->
     {[ack()], copy()} | {pause, Ms :: pos_integer(), copy()} | {again, copy()}.

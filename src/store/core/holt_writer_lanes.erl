@@ -145,8 +145,11 @@ table(Name, All) -> (map_get(Name, All))#lane.profile#profile.table.
 -spec size_max(name(), lanes()) -> pos_integer().
 size_max({_, read, _}, _Lanes) ->
     1;
-size_max({_, trial, _}, _Lanes) ->
-    ?BATCH_MAX;
+size_max({_, trial, _} = Name, #lanes{all = All}) ->
+    case map_get(Name, All) of
+        #lane{profile = #profile{table = none}} -> 1;
+        _ -> ?BATCH_MAX
+    end;
 size_max(Name, #lanes{all = All}) ->
     case map_get(Name, All) of
         #lane{profile = #profile{is_batching = true}, batch = Size} -> Size;

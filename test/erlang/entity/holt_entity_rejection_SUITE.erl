@@ -31,6 +31,9 @@ all() ->
         casts_outlast_a_pause_of_all_writes,
         casts_outlast_a_failing_audit,
         row_that_cannot_be_loaded_is_no_outage,
+        casts_outlast_a_pause_of_a_custom_store,
+        custom_store_gets_no_row_of_holt,
+        other_saves_show_that_an_id_is_refused,
         only_errors_of_the_row_are_final
     ] ++ holt_ct:extended([nodes_that_only_call_are_refused_too]).
 
@@ -149,8 +152,38 @@ casts_outlast_a_pause_of_all_writes(Config) ->
 casts_outlast_a_failing_audit(Config) ->
     outlast("AFTER UPDATE ON holt_store FOR EACH ROW WHEN (OLD.data <> NEW.data)", "23514", Config).
 
+casts_outlast_a_pause_of_a_custom_store(Config) ->
+    Trigger = "AFTER UPDATE ON holt_store FOR EACH ROW WHEN (OLD.data <> NEW.data)",
+    outlast(#{store => {?MODULE, #{refuses => '$holt_check'}}}, Trigger, "23514", Config).
+
+custom_store_gets_no_row_of_holt(Config) ->
+    true = register(?MODULE, self()),
+    start(#{store => ?MODULE, poll_ms => 50}),
+    cast_around_rejection(),
+    [{failed, Why}] = results([async(a, replying(bad()), ?RETRY)]),
+    assert_refusal(Why),
+    Due = <<"SELECT key FROM holt_store WHERE due_ms IS NOT NULL">>,
+    await_equal({ok, []}, fun() -> sql(Config, Due) end),
+    ?assertEqual(#{log => [1, 2, 3, 4, 5]}, call(a, get)),
+    {messages, Messages} = process_info(self(), messages),
+    ?assertEqual([a], lists:usort([Id || {saving, Id} <- Messages])).
+
+other_saves_show_that_an_id_is_refused(Config) ->
+    {ok, _} = sql(Config, <<"ALTER TABLE holt_store DROP CONSTRAINT house_rule">>),
+    constrain(Config, "position('stranger' IN key) = 0"),
+    start(#{store => ?MODULE}),
+    Save = fun Save() -> call(a, {add, n}), timer:sleep(20), Save() end,
+    Other = spawn(Save),
+    cast(stranger, good(1)),
+    State = call(stranger, get),
+    holt_ct:kill(Other),
+    ?assertEqual(#{}, State).
+
 outlast(Trigger, Code, Config) ->
-    start(#{}),
+    outlast(#{}, Trigger, Code, Config).
+
+outlast(Options, Trigger, Code, Config) ->
+    start(Options),
     [1 = call(Id, {add, n}) || Id <- [active, passive]],
     ok = holt_entity:stop(?E, passive),
     refuse(Trigger, Code, Config),
@@ -223,6 +256,28 @@ only_errors_of_the_row_are_final(_Config) ->
     ?assertEqual([{pause, true}], lists:usort(lists:map(Judge, Others))),
     IsUnexplained = fun(Reason) -> holt_store_error:is_unexplained({rejected, Reason}) end,
     ?assertEqual([too_wide], lists:filter(IsUnexplained, [too_wide | OfDrivers(<<"25006">>)])).
+
+%%--------------------------------------------------------------------
+%% A custom store that passes on PostgreSQL's errors
+
+init(Options, Context) ->
+    {ok, Inner} = holt_store_postgres:init(element(2, holt_ct_postgres:store(#{})), Context),
+    {ok, maps:merge(Inner, Options)}.
+
+acquire(Handle, Key, Ms) ->
+    true = maps:find(refuses, Handle) =/= holt_entity_key:decode(Key),
+    holt_store_postgres:acquire(Handle, Key, Ms).
+
+save(Handle, Key, Token, Data, Due) ->
+    {ok, Id} = holt_entity_key:decode(Key),
+    [Test ! {saving, Id} || Test <- [whereis(?MODULE)], is_pid(Test)],
+    holt_store_postgres:save(Handle, Key, Token, Data, Due).
+
+renew(Handle, Key, Token, Ms) -> holt_store_postgres:renew(Handle, Key, Token, Ms).
+delete(Handle, Key, Token) -> holt_store_postgres:delete(Handle, Key, Token).
+due(Handle, Now, After, Max) -> holt_store_postgres:due(Handle, Now, After, Max).
+classify(Handle, Reason) -> holt_store_postgres:classify(Handle, Reason).
+holt_features(Handle) -> holt_store_postgres:holt_features(Handle).
 
 %%--------------------------------------------------------------------
 
