@@ -203,6 +203,24 @@ defmodule Holt.Test do
   defdelegate terminate_children(supervisor), to: :holt_test
 
   @doc """
+  Checks that a store keeps the contract of `Holt.Store`, for the callbacks that it has.
+
+  It takes the value of the option `:store`, starts the store's `child_specs/1`, and calls it from
+  several processes on this node. Its rows have random kinds and ids that begin with `holt_check_`,
+  and it deletes them. It skips entities or leases if `init/2` refuses that use.
+
+  Each broken rule comes with what it demands and what the store has returned.
+
+  ## Examples
+
+      iex> Holt.Test.check_store(Holt.Store.Map)
+      :ok
+  """
+  @spec check_store(module() | {module(), keyword() | map()}) ::
+          :ok | {:error, [:holt_test.broken_rule(), ...]}
+  defdelegate check_store(store), to: :holt_test
+
+  @doc """
   Runs `fun` on `node` and returns its result, even during a netsplit.
 
   The function's module must be on the code path. Modules in `.exs` files are not; use `call/4` in

@@ -197,6 +197,7 @@ roles(holt_store_postgres, _, _) -> [options];
 roles(holt_singleton, _, _) -> [options];
 roles(holt_cluster, attributes, _) -> [instance, options];
 roles(holt_cluster, Function, _) when Function =:= is_ready; Function =:= readiness -> [options];
+roles(holt_test, check_store, _) -> [options];
 roles(holt_ring, new, _) -> [key];
 roles(holt_ring, _, _) -> [instance, key, choice];
 roles(_, Function, Arity) -> roles(Function, Arity).

@@ -32,13 +32,16 @@
 -export([partition/2, cut/2, cut_one_way/2, drop/3, heal/0, heal/1, heal/2]).
 -export([kill/1, restart/1, freeze/1, thaw/1, os_pid/1]).
 -export([await_in_sync/2, await_in_sync/3, isolated/1, isolated/2]).
--export([call/2, call/4, terminate_children/1]).
+-export([call/2, call/4, terminate_children/1, check_store/1]).
 %% For what belongs to this module
 -export([wait_until/2]).
 %% Words for errors: EEP 54
 -export([format_error/2]).
 
--export_type([cluster/0, options/0]).
+-export_type([cluster/0, options/0, broken_rule/0]).
+
+-type broken_rule() :: {Rule :: atom(), Explanation :: binary()}.
+%% A rule of {@link check_store/1}, with what it demands and what the store has returned.
 
 -type cluster() :: #{nodes := [node()], daemons := [node()], cluster := pid()}.
 %% A running cluster. Its nodes and daemons are listed in the order in which they started.
@@ -303,6 +306,24 @@ isolated(#{cluster := Pid} = Cluster, NameOrOptions) when is_pid(Pid) ->
     ?RESULT(isolate(NameOrOptions, 2, fun() -> {ok, [Pid]} end), [Cluster, NameOrOptions]);
 isolated(Cluster, NameOrOptions) ->
     ?WRONG(#{1 => "not a cluster from start_cluster"}, [Cluster, NameOrOptions]).
+
+%% @doc Checks that a store keeps the contract of {@link holt_store}, for the callbacks that it has.
+%%
+%% It takes the value of the option `store', starts the store's `child_specs/1', and calls it from
+%% several processes on this node. Its rows have random kinds and ids that begin with `holt_check_',
+%% and it deletes them. It skips entities or leases if `init/2' refuses that use.
+%%
+%% ```
+%%   1> holt_test:check_store(holt_store_map).
+%%   ok
+%% '''
+-spec check_store(module() | {module(), map() | [{atom(), term()}]}) ->
+    ok | {error, [broken_rule(), ...]}.
+check_store(Store) ->
+    case holt_test_store:check(Store) of
+        {invalid, Cause} -> erlang:error(badarg, [Store], holt_error:info(Cause));
+        Result -> Result
+    end.
 
 %% @doc Stops and removes all children of a supervisor or names instance that runs on this node.
 %%

@@ -18,10 +18,7 @@ defmodule Holt.StoreContractTest do
 
     def handle_call({:add, item}, _from, items), do: {:reply, :ok, items ++ [item]}
     def handle_call(:items, _from, items), do: {:reply, items, items}
-    def handle_call(:remind, _from, items), do: {:reply, :ok, items, {:alarm, 300}}
     def handle_call(:close, _from, items), do: {:reply, delete(Holt.Entity.id()), items}
-
-    def handle_alarm(items), do: {:noreply, items ++ [:reminder]}
   end
 
   # Compresses each row, and so cannot read one that it has not written.
@@ -65,15 +62,14 @@ defmodule Holt.StoreContractTest do
     describe "#{driver}:" do
       @describetag driver: driver
 
-      test "states are saved, loaded, listed and deleted", %{db: db} do
-        bytes = <<0, 255, "'\\">>
-        assert each(1..200, &call(&1, {:add, bytes})) == [:ok]
+      test "the store keeps its contract", %{db: db, store: store} do
+        for statement <- Holt.Store.Postgres.schema(from: 1, version: 2), do: sql(db, statement)
+        assert Holt.Test.check_store(store) == :ok
+      end
+
+      test "the driver takes the largest batches" do
         assert each(1..200, &call(&1, {:add, :tea})) == [:ok]
-        assert each(1..200, &Cart.stop/1) == [:ok]
-        assert each(1..200, &call(&1, :items, confirm: true)) == [[bytes, :tea]]
-        assert Enum.sort(Cart.stream()) == Enum.to_list(1..200)
-        assert each(1..201, &Cart.delete/1) == [:ok]
-        assert sql(db, "SELECT count(*) FROM holt_store WHERE lease_until IS NULL") == [[0]]
+        assert each(1..200, &Cart.delete/1) == [:ok]
       end
 
       test "the health check tells a writable table from a missing one", %{db: db} do
@@ -93,12 +89,6 @@ defmodule Holt.StoreContractTest do
           on_exit(fn -> :telemetry.detach(handler) end)
           assert_receive {_event, ^handler, _measurements, %{options: [holt: true]}}, 30_000
         end
-      end
-
-      test "an alarm wakes a passive entity" do
-        :ok = call(1, :remind)
-        :ok = Cart.stop(1)
-        eventually(fn -> Cart.peek(1) == {:ok, [:reminder]} end, 30_000)
       end
 
       test "a lease keeps its token, and is released over a new connection", context do
