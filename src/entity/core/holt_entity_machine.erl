@@ -476,8 +476,13 @@ work({fail, Why, Request}, Machine) ->
     failed(Why, Request, Machine);
 work({rearm, Kind}, #machine{timers = Timers} = Machine) when is_map_key(Kind, Timers) ->
     Machine;
+%% An alarm that is set aside stands for all.  If it has to wait for room, the timer would keep
+%% ending that wait.
 work({rearm, Kind}, Machine) ->
-    holt_entity_effects:set_timer(Kind, 0, Machine);
+    case Kind =:= alarm andalso holt_entity_parking:has_alarm(Machine) of
+        true -> Machine;
+        false -> holt_entity_effects:set_timer(Kind, 0, Machine)
+    end;
 work(started, Machine) ->
     holt_entity_effects:cancel_timer(timeout, Machine#machine{phase = running});
 work(Task, #machine{phase = {stopping, Reason}} = Machine) ->
