@@ -47,6 +47,8 @@
     alarm = next :: holt_entity_schedule:key() | next,
     %% The time of that alarm once it runs, which its continuations inherit.
     due_at = none :: holt_store:due(),
+    %% When its handler began, which they inherit too.
+    began_ms = 0 :: integer(),
     %% For holt_entity_parking.
     place = none :: none | granted | exempt,
     batch = none :: #batch{} | none

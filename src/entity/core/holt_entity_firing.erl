@@ -24,8 +24,7 @@ adopt(State, #machine{config = #{incarnation := Incarnation}, now = Now} = Machi
 %% @doc Returns the alarm that a request for one is to run now.  An earlier choice does not count,
 %% since other callbacks may have set alarms while the request waited.  Only an alarm that goes
 %% ahead of a request waits for none of those.
--spec choose(#request{}, #machine{}) -> Key | {held, Key} | none when
-    Key :: holt_entity_schedule:key().
+-spec choose(#request{}, #machine{}) -> holt_entity_schedule:key() | held | none.
 choose(#request{origin = due_alarm, alarm = Key}, #machine{now = #now{unix_ms = Now}} = Machine) ->
     case holt_entity_schedule:is_due(Key, Now, row(Machine)) of
         true -> Key;
@@ -33,7 +32,7 @@ choose(#request{origin = due_alarm, alarm = Key}, #machine{now = #now{unix_ms = 
     end;
 choose(_Request, #machine{now = #now{unix_ms = Now}, held = Held} = Machine) ->
     case holt_entity_schedule:next(Now, Now, #{}, row(Machine)) of
-        Key when is_map_key(Key, Held) -> {held, Key};
+        Key when is_map_key(Key, Held) -> held;
         KeyOrNone -> KeyOrNone
     end.
 
@@ -72,7 +71,9 @@ run(#request{alarm = Key} = Request, #machine{config = #{name := Type}, id = Id}
         source = {Type, holt_entity_key:encode(Id), At, holt_entity_schedule:mark(Key, Row)},
         chain = Request#request.chain
     },
-    holt_entity_effects:run(Run, Request#request{operation = alarm, due_at = At}, Machine).
+    #now{ms = Now} = Machine#machine.now,
+    Running = Request#request{operation = alarm, due_at = At, began_ms = Now},
+    holt_entity_effects:run(Run, Running, Machine).
 
 %% @doc Follows a callback's result.  An alarm that it has ended may be listed as failing, and the
 %% next one needs the timer.

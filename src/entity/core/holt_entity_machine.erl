@@ -308,7 +308,8 @@ part(_Reason, _Ms, Machine) ->
 
 -spec arrive(#request{}, machine()) -> machine().
 arrive(#request{operation = {stream, _}} = Request, #machine{now = #now{ms = Now}} = Machine) ->
-    holt_entity_streams:enqueue(Request, Machine#machine{used_ms = Now});
+    Noted = holt_entity_steps:note_casts(Machine),
+    holt_entity_streams:enqueue(Request, Noted#machine{used_ms = Now});
 arrive(#request{operation = Operation} = Request, Machine) when ?IS_UPKEEP(Operation) ->
     append(Request, Machine);
 arrive(#request{operation = {info, _}} = Request, Machine) ->
@@ -547,7 +548,7 @@ serve(#request{operation = {stream, {Stream, _, _, _}}} = Request, Machine) ->
         {answered, Next} -> Next
     end;
 serve(#request{operation = {casts, Messages}} = Request, Machine) ->
-    check(batch(none, 1, Messages, Request, Machine), Machine);
+    check(batch(none, 1, Messages, Request, Machine), holt_entity_steps:note_casts(Machine));
 serve(Request, Machine) ->
     check(Request, Machine).
 
@@ -672,8 +673,8 @@ due_first(#request{operation = alarm} = Request, #machine{state = State} = Machi
         holt_entity_state:is_restored(State) andalso
             not holt_entity_parking:may_run(Request, Machine),
     case holt_entity_firing:choose(Request, Machine) of
-        none -> await_alarm(Request, Machine);
-        {held, Key} -> await_alarm(Request, holt_entity_steps:remind(Key, Machine));
+        none -> holt_entity_effects:reply(Request, done, holt_entity_effects:arm_alarm(Machine));
+        held -> holt_entity_steps:wait(Request, Machine);
         _Key when IsParked -> holt_entity_parking:park(Request, Machine);
         Key -> restore(Request#request{alarm = Key}, Machine)
     end;
@@ -682,10 +683,6 @@ due_first(Request, Machine) ->
         true -> yield_to_due(Request, Machine);
         false -> park_casts(Request, Machine)
     end.
-
--spec await_alarm(#request{}, machine()) -> machine().
-await_alarm(Request, Machine) ->
-    holt_entity_effects:reply(Request, done, holt_entity_effects:arm_alarm(Machine)).
 
 %% A repeat that needs no handler needs no place.  Its receipt might not outlast the wait for one.
 -spec park_casts(#request{}, machine()) -> machine().
@@ -894,8 +891,10 @@ committed(#outcome{actions = [], is_deleted = false}, Unsaved, Request, Machine)
 ->
     next_cast(Request, holt_entity_effects:touch(Machine));
 committed(#outcome{actions = Actions, is_deleted = IsDeleted}, Unsaved, Request, Machine) ->
-    #request{source = Source, alarm = Key, due_at = At} = Request,
-    Continued = #request{operation = {continue, none}, source = Source, alarm = Key, due_at = At},
+    #request{source = Source, alarm = Key, due_at = At, began_ms = Began} = Request,
+    Continued = #request{
+        operation = {continue, none}, source = Source, alarm = Key, due_at = At, began_ms = Began
+    },
     Tasks =
         [{send, Unsaved} || map_size(Unsaved) > 0] ++
             [Continued#request{operation = Continue} || {continue, _} = Continue <- Actions] ++
@@ -942,9 +941,9 @@ next_cast(Request, Machine) ->
 end_batch(#request{batch = none}, Machine) ->
     Machine;
 end_batch(#request{batch = #batch{stream = none, number = Count}} = Request, Machine) ->
-    answer_batch(Count, Request, Machine);
+    answer_batch(Count, Request, holt_entity_steps:note_casts(Machine));
 end_batch(#request{batch = #batch{number = Number}} = Request, Machine) ->
-    answer_batch({applied, Number}, Request, Machine).
+    answer_batch({applied, Number}, Request, holt_entity_steps:note_casts(Machine)).
 
 -spec answer_batch(non_neg_integer() | holt_entity_streams:reply(), #request{}, machine()) ->
     machine().

@@ -43,6 +43,7 @@
     parking = unused :: holt_entity_parking:parking(),
     %% For holt_entity_steps.
     held = #{} :: #{holt_entity_schedule:key() => non_neg_integer()},
+    rest = none :: holt_entity_steps:rest(),
     %% The calls that await a reply, by their tags, with their deadlines.
     deferred = #{} :: #{integer() => {#request{}, Ms :: integer()}},
     %% The entity stops as soon as it has answered those, and takes no further call by id.

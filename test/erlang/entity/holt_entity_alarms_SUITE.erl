@@ -38,6 +38,8 @@ cases() ->
         due_alarms_run_before_a_request_in_order,
         handler_cannot_hold_a_request_up_for_ever,
         waiting_messages_run_between_steps,
+        call_behind_casts_waits_for_no_further_step,
+        endless_casts_do_not_stop_a_job,
         job_outlasts_a_handler_that_empties_the_mailbox,
         failing_alarm_delays_no_other,
         restart_ends_the_pauses,
@@ -93,6 +95,30 @@ waiting_messages_run_between_steps(_Config) ->
     Stop = queued(Pid, fun() -> holt_entity:stop(?E, a) end),
     Pid ! end_step,
     ?assertEqual([ok], holt_ct_writer:results([Stop])).
+
+%% Only the first batch is in the mailbox.  The rest after a step is at most as long as the step.
+call_behind_casts_waits_for_no_further_step(_Config) ->
+    start(#{}),
+    Pid = begin_job(a),
+    Cancel = holt_ct_writer:spawn_call(fun() ->
+        [ok = holt_entity:cast(?E, a, {add, n}) || _ <- lists:seq(1, 300)],
+        call(a, {alarm, cancel})
+    end),
+    await_equal([{{?E, a}, 300}], fun() -> holt_outbox:longest(holt_target_entity, 1) end),
+    _ = erlang:send_after(2000, Pid, end_step),
+    ?assertEqual([ok], holt_ct_writer:results([Cancel])),
+    ?assertEqual(301, call(a, {add, n})).
+
+endless_casts_do_not_stop_a_job(_Config) ->
+    start(#{}),
+    Pid = begin_job(a),
+    {ok, Casts} = timer:apply_interval(5, holt_entity, cast, [?E, a, {add, n}]),
+    _ = erlang:send_after(300, Pid, end_step),
+    ?assertEqual(Pid, received(step)),
+    {ok, cancel} = timer:cancel(Casts),
+    Cancel = queued(Pid, fun() -> call(a, {alarm, cancel}) end),
+    Pid ! end_step,
+    ?assertEqual([ok], holt_ct_writer:results([Cancel])).
 
 job_outlasts_a_handler_that_empties_the_mailbox(_Config) ->
     start(#{}),

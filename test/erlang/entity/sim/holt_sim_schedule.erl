@@ -80,8 +80,9 @@ rests(Copy) ->
     IsExcused =
         get({is_restored, Copy}) =/= true orelse holt_sim_places:is_waiting(Copy) orelse
             lists:member(clock, holt_sim:setting(faults)),
+    RestEnd = holt_sim_steps:may_rest_until(Copy),
     [
-        ?ENSURE(holt_sim_turns:is_armed(holt_sim:now() + Ms, Copy), {no_timer, Id})
+        ?ENSURE(holt_sim_turns:is_armed(max(holt_sim:now() + Ms, RestEnd), Copy), {no_timer, Id})
      || not IsExcused,
         {_, Id} = Alarm <- maps:values(alarms(Copy)),
         Ms <- [may_run_at(Alarm, Copy) - unix_ms(Copy)]
