@@ -66,7 +66,7 @@
 -export([id/0, request_id/0, alarms/0, due_at/0, now/0]).
 %% Looking inside
 -export([list/1, list/2, count/1, count/2, fold/3, fold/4, peek/2, top/2]).
--export([reindex/1, migrate_all/1, versions/1]).
+-export([reindex/1, migrate_all/1, versions/1, copy_all/2, reopen/1]).
 %% Failing casts and alarms
 -export([stuck/1, stuck/2, retry_cast/2, discard_cast/2]).
 %% Tests
@@ -74,6 +74,7 @@
 
 -export_type([id/0, options/0, action/0, actions/0, alarm_time/0, failure/0, cursor/0, busy/0]).
 -export_type([listed/0, not_indexed/0, not_migrated/0, versions/0, stuck/0, stuck_ref/0]).
+-export_type([not_copied/0]).
 
 -type id() :: term().
 %% Any term without pids, ports, references or functions, of at most 2,048 bytes when encoded.
@@ -134,6 +135,13 @@
 -type not_migrated() ::
     not_indexed() | {older_members, [node(), ...]} | {unconnected_nodes, Count :: pos_integer()}.
 %% The states that {@link migrate_all/1} has left, or the nodes that have kept it from running.
+
+-type not_copied() ::
+    {same_store | target_not_empty | other_copy | already_moved, module()}
+    | {source_incomplete | source_lost | source_changed | target_differs | interrupted, module()}
+    | {older_members | silent_members, [node(), ...]}
+    | {source_error | target_error, Reason :: term()}.
+%% Why {@link copy_all/2} has failed. The guide "Moving to another store" says what to do.
 
 -type versions() :: #{(Version :: non_neg_integer()) | undecodable => Count :: pos_integer()}.
 %% The result of {@link versions/1}.
@@ -507,6 +515,31 @@ reindex(Module) ->
 -spec migrate_all(module()) -> ok | {error, not_migrated()}.
 migrate_all(Module) ->
     ?RESULT(migrate(running(Module)), [Module]).
+
+%% @doc Moves the stored rows of these types to another store, and returns their numbers of states.
+%%
+%% The option `to' is holt's SQLite or PostgreSQL store, written as for the option `store'. Call it
+%% in a remote shell of a node that hosts the types. It logs its progress.
+%%
+%% <b>It means downtime for these types.</b> It delivers their queued casts, closes them on every
+%% node, and copies, indexes and verifies their rows. Calls exit with `{store_error, copying}', and
+%% afterwards with `{store_error, moved}', until nodes with the new store take over. Later casts
+%% wait on their nodes, and so survive only a rolling deploy. Nothing is deleted in the source.
+%%
+%% After an error or a crash, call it again with the same arguments. Until the source is marked as
+%% moved, a failure reopens it and the repeat starts over. From then on the repeat only finishes.
+-spec copy_all([module(), ...], options()) ->
+    {ok, #{module() => non_neg_integer()}} | {error, not_copied()}.
+copy_all(Modules, Options) ->
+    ?ANSWER(holt_copy:run(Modules, Options), [Modules, Options]).
+
+%% @doc Lets these types run again on a store that {@link copy_all/2} has moved.
+%%
+%% <b>The changes made in the new store are missing here.</b> First stop every node that uses that
+%% one. Called on a node with the new store, it opens a verified copy whose source is lost.
+-spec reopen([module(), ...]) -> ok | {error, not_copied()}.
+reopen(Modules) ->
+    ?ANSWER(holt_copy:reopen(Modules), [Modules]).
 
 %% @doc Counts the stored states by version, and any damaged rows as `undecodable'.
 %%

@@ -128,7 +128,7 @@ child_specs(Handle) ->
 %% A shared statement runs with the handle of one type, and builds only that handle's indexes.
 -spec holt_features(handle()) -> holt_store_features:features().
 holt_features(#{path := Path, indexes := Indexes}) ->
-    #{
+    (holt_sqlite_copy:features())#{
         store => ?MODULE,
         description => {sqlite, Path},
         other_rows_hint => other_rows_hint(Path),

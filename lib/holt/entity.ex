@@ -553,6 +553,34 @@ defmodule Holt.Entity do
   defdelegate migrate_all(module), to: :holt_entity
 
   @doc """
+  Moves the stored rows of these types to another store, and returns their numbers of states.
+
+  The option `:to` is holt's SQLite or PostgreSQL store, written as for the option `:store`. Call it
+  in a remote shell of a node that hosts the types. It logs its progress.
+
+  **It means downtime for these types.** It delivers their queued casts, closes them on every node,
+  and copies, indexes and verifies their rows. Calls exit with `{:store_error, :copying}`, and
+  afterwards with `{:store_error, :moved}`, until nodes with the new store take over. Later casts
+  wait on their nodes, and so survive only a rolling deploy. Nothing is deleted in the source.
+
+  After an error or a crash, call it again with the same arguments. Until the source is marked as
+  moved, a failure reopens it and the repeat starts over. From then on the repeat only finishes.
+  The guide "Moving to another store" lists the errors.
+  """
+  @spec copy_all([module(), ...], keyword()) ::
+          {:ok, %{module() => non_neg_integer()}} | {:error, :holt_entity.not_copied()}
+  defdelegate copy_all(modules, options), to: :holt_entity
+
+  @doc """
+  Lets these types run again on a store that `copy_all/2` has moved.
+
+  **The changes made in the new store are missing here.** First stop every node that uses that one.
+  Called on a node with the new store, it opens a verified copy whose source is lost.
+  """
+  @spec reopen([module(), ...]) :: :ok | {:error, :holt_entity.not_copied()}
+  defdelegate reopen(modules), to: :holt_entity
+
+  @doc """
   Counts the stored states by version, and any damaged rows as `:undecodable`.
 
   It reads every row, and starts no entity. The caller exits if the store fails, as in `call/4`.

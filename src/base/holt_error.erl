@@ -62,6 +62,8 @@
     | not_a_count
     | not_stuck_ref
     | {no_store_callback, module(), Name :: atom(), arity()}
+    | not_entity_types
+    | {not_hosted | cannot_copy, Type :: term()}
     | no_index
     | no_index_callback
     | not_field_names
@@ -177,6 +179,7 @@ roles(holt_names, _, 4) -> [instance, key, request, choice];
 roles(holt_names, _, _) -> [instance, key, function, atom, arguments, choice];
 roles(holt_entity, start_link, _) -> [module, options];
 roles(holt_entity, list, _) -> [instance, options];
+roles(holt_entity, copy_all, _) -> [instance, options];
 roles(holt_entity, count, _) -> [instance, options];
 roles(holt_entity, delete, _) -> [instance, key, options];
 roles(holt_entity, fold, _) -> [instance, function, accumulator, options];
@@ -279,6 +282,9 @@ role(inside_entity) -> general;
 role({not_a_duration, _}) -> choice;
 role(no_sandbox) -> instance;
 role({no_store_callback, _, _, _}) -> instance;
+role(not_entity_types) -> instance;
+role({not_hosted, _}) -> instance;
+role({cannot_copy, _}) -> instance;
 role(no_index) -> instance;
 role(no_index_callback) -> module;
 role(not_field_names) -> choice;
@@ -490,6 +496,12 @@ text(no_sandbox, _) ->
 text({no_store_callback, Store, Name, Arity}, _) ->
     Format = "its store ~ts lacks the callback ~p/~b; implement it",
     io_lib:format(Format, [name(Store), Name, Arity]);
+text(not_entity_types, _) ->
+    "not a list of entity types; pass a list of one or more modules";
+text({not_hosted, Type}, _) ->
+    ["this node hosts no entity type ", show(Type, 10), "; call this on a node that does"];
+text({cannot_copy, Type}, _) ->
+    [name(Type), " has a custom store or a sandbox, which holt cannot copy; leave it out"];
 text(no_index, _) ->
     "the entity type has no index; define index/1, and start it with the option index";
 text(no_index_callback, _) ->

@@ -6,7 +6,7 @@
 %% page is read again: the write in between may have been a load, or a save without fields.
 -module(holt_entity_reindex).
 
--export([run/1]).
+-export([run/1, fields/3]).
 
 -type config() :: holt_entity_pages:config().
 -type failed() :: holt_entity_sweep:failed().

@@ -240,15 +240,18 @@ absent(passive, Entity, #request{attempts = none, operation = Operation} = Reque
     absent(passive, Entity, Request#request{attempts = Attempts}, Deadline);
 absent(passive, {Type, Id}, #request{older = Older, attempts = Attempts} = Request, Deadline) ->
     IsClosed = holt_entity_sandbox:is_closed(Id),
+    Here = Request#request{is_elsewhere = false},
     case IsClosed orelse holt_entity_activation:here(Type, Id, Older, Attempts, Deadline) of
         true -> {done, {exit, sandbox_closed}};
-        Result -> activated(Result, Request#request{is_elsewhere = false}, Deadline)
+        {error, no_node_available} -> no_node(Type, Here, Deadline);
+        Result -> activated(Result, Here, Deadline)
     end;
 absent(elsewhere, {Type, Id}, Request, Deadline) ->
     case holt_entity_activation:elsewhere(Type, Id, Deadline) of
         {ok, Pid} -> send(Pid, Request#request{is_elsewhere = true}, Deadline);
         again -> {pause, Request};
         {invalid, no_instance} -> runs_nowhere(note(no_instance, Request));
+        {error, no_node_available} -> no_node(Type, Request, Deadline);
         Failure -> not_activated(Failure, Request)
     end;
 absent(too_old, {Type, _}, #request{history = History} = Request, Deadline) ->
@@ -279,6 +282,15 @@ activated({invalid, no_instance}, Request, _Deadline) ->
     {pause, Request};
 activated(Failure, Request, _Deadline) ->
     not_activated(Failure, Request).
+
+%% A copy to another store outlasts any call.  Casts wait for it as they do in an outage.
+-spec no_node(module(), #request{}, holt_deadline:deadline()) -> holt_target:step().
+no_node(Type, #request{operation = Operation} = Request, Deadline) ->
+    case {holt_copy_refusal:find(Type, Deadline), Operation} of
+        {none, _} -> not_activated({error, no_node_available}, Request);
+        {Why, {Kind, _}} when ?ARE_CASTS(Kind) -> {pause, note({store_error, Why}, Request)};
+        {Why, _} -> {done, give_up(note({store_error, Why}, Request))}
+    end.
 
 -spec not_activated(holt_entity_activation:failure(), #request{}) -> holt_target:step().
 %% The last member with newer code may have left.  The others then refuse the state again.

@@ -37,17 +37,22 @@ each(Describe, Pairs) ->
     Groups = maps:groups_from_list(fun({Key, _}) -> Key end, fun({_, Value}) -> Value end, Pairs),
     maps:values(maps:map(Describe, Groups)).
 
--spec refused({group(), Why :: tuple()}, Instances :: [atom(), ...]) -> holt_problems:finding().
+-spec refused({group(), Why :: term()}, Instances :: [atom(), ...]) -> holt_problems:finding().
 refused({Group, Why}, Names) ->
     (finding(store_check_failed, Group))#{
         key := {store_check_failed, Group, Why},
         message => [
             ["this node has failed its store check for ", holt_problem_text:instances(Names)],
-            [", and is not ready: ", holt_store_status:explain(Why)]
+            [consequence(Why), holt_store_status:explain(Why)]
         ],
         ending => ["this node's check of its store ", name(Group), " no longer finds that fault"],
         metadata => #{reason => Why}
     }.
+
+%% A node that served before a copy stays ready.
+-spec consequence(Why :: term()) -> string().
+consequence(Why) when Why =:= copying; Why =:= moved -> ", and runs no such entity: ";
+consequence(_Why) -> ", and is not ready: ".
 
 %% Work sorts before checks, and has the database's own message.
 -spec down(group(), [{Source :: term(), Why :: term()}, ...]) -> holt_problems:finding().

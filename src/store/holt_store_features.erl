@@ -71,6 +71,7 @@
     import => fun((handle(), mark(), [copied(), ...]) -> result(HasMark :: boolean())),
     raise_tokens => fun((handle(), holt_store:token()) -> result(WasBelow :: boolean())),
     last_token => fun((handle()) -> result(holt_store:token())),
+    fence => fun((handle(), mark(), After :: holt_store:key()) -> result(page())),
     stamp => fun((handle(), After :: holt_store:key()) -> result(page())),
     analyze => fun((handle()) -> ok),
 

@@ -299,6 +299,8 @@ evict(#hosting{view = Former, eviction = Last}, #hosting{view = View} = Hosting)
 -spec eviction(view()) -> eviction().
 eviction(#{has_quorum := false}) ->
     at_once;
+eviction(#{rows := {refused, copying}}) ->
+    after_replies;
 eviction(#{rows := {refused, _}}) ->
     at_once;
 eviction(#{own := #{weight := Weight}, peers := Peers}) ->

@@ -8,7 +8,7 @@
 
 -behaviour(gen_server).
 
--export([passivate/2, note_drain/2, set_attributes/2, not_ready/0]).
+-export([passivate/2, note_drain/2, set_attributes/2, not_ready/0, is_empty/1]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(RETRY_MS, 100).
@@ -82,6 +82,11 @@ why_late(#{store := Store, host := Host} = Config) ->
         false -> not_synchronized
     end.
 
+%% @doc Returns whether no entity runs on this node, after the host has looked at its store's status.
+-spec is_empty(config()) -> boolean().
+is_empty(#{host := Host}) ->
+    gen_server:call(Host, is_empty, infinity).
+
 -spec start_link(config()) -> gen_server:start_ret().
 start_link(#{host := Host} = Config) ->
     gen_server:start_link({local, Host}, ?MODULE, Config, []).
@@ -113,6 +118,10 @@ handle_call(may_have_entities, _From, Data) ->
     {reply, length(Links) > 1, Next};
 handle_call(drained, _From, Data) ->
     {reply, ok, look(step(drained, look(Data)))};
+handle_call(is_empty, _From, Data) ->
+    Next = look(Data),
+    [{links, Links}, {parent, Supervisor}] = process_info(self(), [links, parent]),
+    {reply, Links =:= [Supervisor], Next};
 handle_call(_Request, _From, Data) ->
     {reply, {error, unsupported}, Data}.
 

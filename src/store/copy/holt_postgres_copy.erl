@@ -3,11 +3,14 @@
 %% @doc PostgreSQL as the source or target of a copy.
 %%
 %% A mark ({@link holt_copy_plan}) is a row of the kind `$holt_copies', with the type's kind as its
-%% key.  The first byte of its data is 0 unless the mark bars loads and saves, which
-%% {@link holt_postgres_sql} tests.  Other SQL is not barred, but changes the {@link stamp/2}.
+%% key.  The first byte of its data is 1 if the mark bars the kind.
+%%
+%% {@link holt_postgres_sql} then issues no token for a load or a first save.  The same test in every
+%% save would slow all of them down, so {@link fence/3} replaces the earlier tokens instead.  Other
+%% programs are not barred, but their writes change the {@link stamp/2}.
 -module(holt_postgres_copy).
 
--export([features/0, mark/1, swap_mark/3, stamp/2, last_token/1, barrier/1]).
+-export([features/0, mark/1, swap_mark/3, fence/3, stamp/2, last_token/1, barrier/1]).
 -export([clear/3, import/3, raise_tokens/2, analyze/1]).
 
 -define(MARK_ROW, " WHERE kind = '$holt_copies' AND key = convert_to($1::text, 'UTF8')").
@@ -15,12 +18,14 @@
 -type handle() :: holt_postgres_query:handle().
 -type mark() :: holt_copy_plan:mark().
 -type result(Value) :: {ok, Value} | {error, term()}.
+-type page() :: result({Last :: holt_store:key(), integer()} | done).
 
 -spec features() -> holt_store_features:features().
 features() ->
     #{
         mark => fun ?MODULE:mark/1,
         swap_mark => fun ?MODULE:swap_mark/3,
+        fence => fun ?MODULE:fence/3,
         stamp => fun ?MODULE:stamp/2,
         last_token => fun ?MODULE:last_token/1,
         clear => fun ?MODULE:clear/3,
@@ -66,7 +71,7 @@ barrier(Data) ->
     holt_copy_plan:barrier(decode(Data)).
 
 %% @doc Sums up the transactions that have written the next rows, without reading their data.
--spec stamp(handle(), After :: holt_store:key()) -> result({holt_store:key(), integer()} | done).
+-spec stamp(handle(), After :: holt_store:key()) -> page().
 stamp(#{quoted_table := Table, kind := Kind} = Handle, After) ->
     Sql = [
         ["WITH page AS (SELECT key, xmin::text::bigint AS writer FROM ", Table],
@@ -93,14 +98,22 @@ raise_tokens(#{quoted_table := Table} = Handle, Min) ->
     ],
     has_row(send(Handle, Sql, [Table, Min])).
 
--spec clear(handle(), mark(), After :: holt_store:key()) ->
-    result({holt_store:key(), Deleted :: integer()} | done).
-clear(#{quoted_table := Table, kind := Kind} = Handle, Mark, After) ->
+%% @doc Fences the entities of nodes that are not connected.
+-spec fence(handle(), mark(), After :: holt_store:key()) -> page().
+fence(#{quoted_table := Table} = Handle, Mark, After) ->
+    change_page(Handle, ["UPDATE ", Table, " SET token = DEFAULT"], Mark, After).
+
+-spec clear(handle(), mark(), After :: holt_store:key()) -> page().
+clear(#{quoted_table := Table} = Handle, Mark, After) ->
+    change_page(Handle, ["DELETE FROM ", Table], Mark, After).
+
+-spec change_page(handle(), Change :: iodata(), mark(), After :: holt_store:key()) -> page().
+change_page(#{quoted_table := Table, kind := Kind} = Handle, Change, Mark, After) ->
     Sql = [
         [with_mark(Table), ", page AS (SELECT key FROM ", Table, " WHERE kind = $1 AND key > $3"],
         " AND EXISTS (TABLE mark) ORDER BY key LIMIT 1000)",
         ", last AS (SELECT key FROM page ORDER BY key DESC LIMIT 1)",
-        [", gone AS (DELETE FROM ", Table, " WHERE kind = $1 AND key > $3 AND key <= (TABLE last))"],
+        [", changed AS (", Change, " WHERE kind = $1 AND key > $3 AND key <= (TABLE last))"],
         " SELECT key, (SELECT count(*) FROM page) FROM last"
     ],
     page(send(Handle, Sql, [Kind, encode(Mark), After])).
@@ -133,13 +146,14 @@ with_mark(Table) ->
     ["WITH mark AS (SELECT token FROM ", Table, ?MARK_ROW " AND data = $2 FOR SHARE)"].
 
 %% @doc Without statistics, the server may sort all rows of the kind for each page.  Drivers differ
-%% in what they return for a statement without rows, and the server skips another role's table.
+%% in what they return for a statement without rows, and some fail on the warning to a non-owner.
 -spec analyze(handle()) -> ok.
 analyze(#{quoted_table := Table} = Handle) ->
-    _Any = send(Handle, ["ANALYZE ", Table], []),
+    Sql = ["DO $$ BEGIN SET LOCAL client_min_messages = error; ANALYZE ", Table, "; END $$"],
+    _Any = send(Handle, Sql, []),
     ok.
 
--spec page(holt_postgres_query:result()) -> result({holt_store:key(), integer()} | done).
+-spec page(holt_postgres_query:result()) -> page().
 page({ok, []}) -> {ok, done};
 page({ok, [[Last, Number]]}) -> {ok, {Last, Number}};
 page(Other) -> holt_postgres_query:failure(Other).

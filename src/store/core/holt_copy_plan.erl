@@ -37,7 +37,7 @@
     check | mark_target | clear | drain | close | copy | verify | commit | finish | open_target.
 -type action() ::
     {swap, source | target, module(), Old :: mark(), New :: mark()}
-    | {clear | copy, module(), mark()}
+    | {clear | fence | copy, module(), mark()}
     | {check_empty | raise_tokens | verify | check_unchanged | count, module()}
     | check_members
     | drain
@@ -86,13 +86,14 @@ steps({_Id, _Node, [Leader | Others] = Types} = Copy, Found) ->
     Taken = [{swap, target, Type, Mark, {clearing, Copy}} || {Type, _, Mark} <- Found],
     Cleared = [{clear, Type, {clearing, Copy}} || Type <- Types],
     Closing = [{swap, source, Type, Mark, {closing, Copy}} || {Type, Mark, _} <- Found],
+    Fenced = [{fence, Type, {closed, Copy}} || Type <- Types],
     Commit = swaps(source, [Leader], closed, moved, Copy),
     [
         {check, [check_members | Fresh]},
         {mark_target, Each(raise_tokens) ++ Taken},
         {clear, Cleared ++ swaps(target, Types, clearing, incomplete, Copy)},
         {drain, [drain]},
-        {close, Closing ++ [close_members | swaps(source, Types, closing, closed, Copy)]},
+        {close, Closing ++ [close_members | swaps(source, Types, closing, closed, Copy)] ++ Fenced},
         {copy, [{copy, Type, {incomplete, Copy}} || Type <- Types]},
         {verify, Each(verify) ++ swaps(target, Types, incomplete, verified, Copy)},
         {commit, [close_members | Each(check_unchanged)] ++ Commit},

@@ -20,6 +20,8 @@
 -spec classify(Reason :: term()) -> holt_store:error_class().
 classify(row_trigger) ->
     rejected;
+classify(Barrier) when Barrier =:= copying; Barrier =:= moved; Barrier =:= incomplete ->
+    rejected;
 classify(locked) ->
     transient;
 classify({Why, _Table}) when Why =:= missing_table; Why =:= table_needs_version_2 ->

@@ -58,7 +58,14 @@ acquire(#{placeholder := Blank} = Handle, Calls) ->
     Placeholders = [[Key, Token] || {Key, [Token, Data]} <- maps:to_list(Found), Data =:= Blank],
     Removed = maps:map(fun(_Key, Row) -> removed(Row) end, find(Handle, delete, Placeholders)),
     Results = maps:merge(Found, Removed),
-    [acquired(map_get(Key, Results)) || [Key, none] <- Calls].
+    [acquired(unless_barred(Key, Results)) || [Key, none] <- Calls].
+
+-spec unless_barred(key(), #{key() => found()}) -> found().
+unless_barred({Kind, _} = Key, Found) ->
+    case Found of
+        #{{Kind, <<>>} := [0, Mark]} -> {error, holt_postgres_copy:barrier(Mark)};
+        #{Key := Row} -> Row
+    end.
 
 %% A row that no signature covers must not be used.
 -spec take_over(handle(), fun(() -> Found)) -> Found when Found :: #{key() => found()}.

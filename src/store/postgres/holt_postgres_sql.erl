@@ -30,6 +30,7 @@
 -define(SIGNATURE_ROWS,
     " WHERE kind = '$holt_nodes' AND key > (SELECT ''::bytea) AND key < (SELECT 'z'::bytea)"
 ).
+-define(UNLESS_BARRED, " AND given.kind <> ALL (ARRAY(SELECT kind FROM barred))").
 -define(INDEX, [{"id", "text"}, {"fields", "text"}]).
 -define(FROM_NOW(Parameter), "clock_timestamp() + " Parameter "::bigint * interval '1 ms'").
 
@@ -131,33 +132,35 @@ grown(New, Old) ->
     [New, " / (", New, " > ", Old, ")::int"].
 
 %% `acquire' leaves out the keys without a row, and returns the token 0 for a row that is locked.
-%% Under row-level security it adds a row with the empty kind and key.
+%% Under row-level security it adds a row with the empty kind and key, and for a kind that a copy has
+%% barred, one with the empty key and the mark.
 -spec for_many(atom(), size(), Table :: binary()) -> iodata().
 for_many(acquire, Size, Table) ->
     [
-        given_rows([], Size),
+        [given_rows([], Size), barred(Table)],
         [", taken AS (UPDATE ", Table, " AS stored SET token = DEFAULT"],
-        [" FROM ", unlocked(Table, ?GIVEN_ROW)],
+        [" FROM ", unlocked(Table, ?GIVEN_ROW), ?UNLESS_BARRED],
         " RETURNING stored.kind, stored.key, stored.token, stored.data)",
         [" SELECT kind, key, coalesce(", grown("taken.token", "seen.token"), ", 0),"],
         [" coalesce(taken.data, '') FROM (", tokens(Table), ") AS seen"],
-        " LEFT JOIN taken USING (kind, key)",
+        " LEFT JOIN taken USING (kind, key) UNION ALL SELECT kind, '', 0, data FROM barred",
         [" UNION ALL SELECT '', '', 0, '' WHERE row_security_active('", Table, "'::regclass)"]
     ];
 %% An insert waits for another one of the same key.  The order keeps two nodes from a deadlock.
 for_many(insert, Size, Table) ->
     [
-        given_rows([{"data", "bytea"}, {"due", "bigint"}], Size),
+        [given_rows([{"data", "bytea"}, {"due", "bigint"}], Size), barred(Table)],
         [" INSERT INTO ", Table, " (kind, key, data, due_ms)"],
-        " SELECT kind, key, data, due FROM given WHERE key <> '' ORDER BY kind, key",
+        " SELECT kind, key, data, due FROM given WHERE key <> ''" ?UNLESS_BARRED,
+        " ORDER BY kind, key",
         [" ON CONFLICT DO NOTHING RETURNING ", holt_postgres_facts:columns(Table)],
         ", kind, key, token"
     ];
 for_many(reclaim, Size, Table) ->
     [
-        given_rows([{"data", "bytea"}], Size),
+        [given_rows([{"data", "bytea"}], Size), barred(Table)],
         [" UPDATE ", Table, " AS stored SET token = DEFAULT"],
-        [" FROM ", unlocked(Table, ?GIVEN_ROW " AND data = given.data")],
+        [" FROM ", unlocked(Table, ?GIVEN_ROW " AND data = given.data"), ?UNLESS_BARRED],
         " RETURNING stored.kind, stored.key, stored.token"
     ];
 for_many(update, Size, Table) ->
@@ -218,6 +221,16 @@ for_many(due, Size, Table) ->
         [" ORDER BY due_ms, key LIMIT $", integer_to_list(2 + Size * length(Columns)), ") AS page"],
         " WHERE search > 0 UNION ALL SELECT 0, 0, ''",
         [" UNION ALL SELECT -1, ms, data FROM ", signatures(Table), ") AS pages"]
+    ].
+
+%% The kinds that get no token, because of a copy (holt_postgres_copy).  The bounds of the keys are
+%% there for the same reason as those of the signatures.
+-spec barred(Table :: binary()) -> iodata().
+barred(Table) ->
+    [
+        [", barred AS (SELECT convert_from(key, 'UTF8') AS kind, data FROM ", Table],
+        " WHERE kind = '$holt_copies' AND data > decode('01', 'hex')",
+        " AND key > (SELECT ''::bytea) AND key < decode('ff', 'hex'))"
     ].
 
 %% Each signature comes with the time that it has left.  A policy may hide signatures, or keep a

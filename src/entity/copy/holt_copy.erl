@@ -1,0 +1,215 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Carries out the steps of {@link holt_copy_plan}.  Runs in the caller.
+-module(holt_copy).
+
+-export([run/2, reopen/1]).
+
+-import(holt_copy_rows, [answer/2, use/4, fail/1]).
+
+-include_lib("kernel/include/logger.hrl").
+
+%% The target takes large statements, and no request waits for them.
+-define(TARGET_MS, 15000).
+%% Singletons go on drawing tokens from the source until all nodes have stopped.
+-define(TOKEN_MARGIN, (1 bsl 40)).
+
+-type config() :: holt_entity_config:config().
+-type job() :: holt_copy_rows:job().
+-type jobs() :: #{module() => job()}.
+-type outcome() :: {ok, #{module() => non_neg_integer()}} | {error, holt_entity:not_copied()}.
+
+-spec run(Types :: term(), Options :: term()) -> outcome() | {invalid, holt_error:cause()}.
+run(Types, Options) ->
+    try
+        Configs = configs(Types),
+        To = target(holt_options:merge(Options, #{to => undefined})),
+        Jobs = maps:from_list([{Type, job(Config, To)} || #{name := Type} = Config <- Configs]),
+        Ordered = [Type || #{name := Type} <- Configs],
+        Outcome = holt_copy_marks:as_copy(Ordered, fun(Copy) -> attempt(Copy, Jobs) end),
+        %% The copy is dead by now, so this reopens the source unless it has moved.
+        ok = holt_copy_members:refresh(Ordered),
+        ok = log_outcome(Outcome, Ordered),
+        Outcome
+    catch
+        throw:{invalid, Cause} -> {invalid, Cause}
+    end.
+
+%% @doc Opens the types' own stores, if a copy has left them moved, or verified but not opened.
+-spec reopen(Types :: term()) -> ok | {error, holt_entity:not_copied()} | {invalid, term()}.
+reopen(Types) ->
+    try
+        Swaps = lists:flatmap(fun reopening/1, configs(Types)),
+        _ = [swap(source, Type, Store, Old, New) || {Type, Store, Old, New} <- Swaps],
+        holt_copy_members:refresh(Types)
+    catch
+        throw:{invalid, Cause} -> {invalid, Cause};
+        throw:{not_copied, Why} -> {error, Why}
+    end.
+
+-spec reopening(config()) -> [{module(), holt_entity_store:store(), Mark, Mark}] when
+    Mark :: holt_copy_plan:mark().
+reopening(#{name := Type, store := Store}) ->
+    Mark = answer(source, holt_copy_marks:settled(Type, Store)),
+    case {Mark, holt_copy_plan:refusal(Mark)} of
+        {{moved, Copy}, _} -> [{Type, Store, Mark, {reopened, Copy}}];
+        {{verified, Copy}, _} -> [{Type, Store, Mark, {copied, Copy}}];
+        {_, none} -> [];
+        {_, copying} -> fail({other_copy, Type});
+        {_, incomplete} -> fail({source_incomplete, Type})
+    end.
+
+%%--------------------------------------------------------------------
+%% The arguments
+
+%% A type with a database comes first, since the leader's mark should outlast the nodes.
+-spec configs(Types :: term()) -> [config(), ...].
+configs(Types) when length(Types) > 0 ->
+    IsDurable = fun(#{store := Store}) -> holt_entity_store:map(Store) =:= none end,
+    {Durable, Others} = lists:partition(IsDurable, lists:map(fun config/1, lists:usort(Types))),
+    Durable ++ Others;
+configs(_Other) ->
+    throw({invalid, not_entity_types}).
+
+-spec config(Type :: term()) -> config().
+config(Type) ->
+    case [Config || #{name := Name} = Config <- holt_entity_config:hosted(), Name =:= Type] of
+        [] -> throw({invalid, {not_hosted, Type}});
+        [#{sandbox := false, features := #{mark := _}}] -> holt_entity_config:current(Type);
+        [_] -> throw({invalid, {cannot_copy, Type}})
+    end.
+
+-spec target({ok, Options :: map()} | {error, holt_error:cause()}) -> term().
+target({ok, #{to := To} = Options}) when map_size(Options) =:= 1 -> To;
+target({ok, Options}) -> throw({invalid, {unknown_option, hd(maps:keys(Options) -- [to])}});
+target({error, Cause}) -> throw({invalid, Cause}).
+
+-spec job(config(), To :: term()) -> job().
+job(#{name := Type, store := Source, kind := Kind, store_ms := Ms} = Config, To) ->
+    Context = #{
+        use => entities,
+        name => Type,
+        kind => Kind,
+        timeout => max(Ms, ?TARGET_MS),
+        bytes_max => map_get(state_bytes_max, Config),
+        members => #{}
+    },
+    Wrong = {invalid, {bad_option, to, To, "holt's SQLite or PostgreSQL store with its options"}},
+    case holt_entity_store:open(To, Context) of
+        {ok, Target} ->
+            case holt_entity_store:has(import, Target) of
+                true -> #{config => Config#{prefix => <<>>}, source => Source, target => Target};
+                false -> throw(Wrong)
+            end;
+        {error, {bad_option, store, _, _}} ->
+            throw(Wrong);
+        {error, Cause} ->
+            throw({invalid, Cause})
+    end.
+
+%%--------------------------------------------------------------------
+%% The steps
+
+-spec attempt(holt_copy_plan:copy(), jobs()) -> outcome().
+attempt({_Id, _Node, Types} = Copy, Jobs) ->
+    try
+        case holt_copy_plan:plan(Copy, [find(Type, map_get(Type, Jobs)) || Type <- Types]) of
+            {ok, Steps} ->
+                Done = lists:foldl(fun step/2, Jobs, Steps),
+                {ok, maps:map(fun(_Type, #{states := States}) -> States end, Done)};
+            {error, Obstacle} ->
+                {error, Obstacle}
+        end
+    catch
+        throw:{not_copied, Why} -> {error, Why}
+    end.
+
+%% It would be safe to take the target from a running copy, but that one would fail.
+-spec find(module(), job()) -> holt_copy_plan:found().
+find(Type, #{source := Source, target := Target} = Job) ->
+    Mark = answer(target, holt_copy_marks:read(Target)),
+    IsTaken = Mark =/= none andalso holt_copy_marks:is_running(element(2, Mark)),
+    case {is_one_store(Job), IsTaken} of
+        {true, _} -> fail({same_store, Type});
+        {false, true} -> fail({other_copy, Type});
+        {false, false} -> {Type, answer(source, holt_copy_marks:settled(Type, Source)), Mark}
+    end.
+
+%% Two options that differ may lead to the same rows.
+-spec is_one_store(job()) -> boolean().
+is_one_store(#{config := #{features := #{replica := _}}}) ->
+    false;
+is_one_store(#{source := Source, target := Target}) ->
+    Key = erlang:md5(term_to_binary({make_ref(), os:system_time()})),
+    ok = answer(target, holt_entity_store:call_repeatedly(Target, put_probe, [Key])),
+    Found = holt_entity_store:call_repeatedly(Source, find_probe, [Key]),
+    _OkOrLeftBehind = holt_entity_store:call(Target, delete_probe, [Key]),
+    answer(source, Found).
+
+-spec step({holt_copy_plan:step(), [holt_copy_plan:action()]}, jobs()) -> jobs().
+step({Step, Actions}, Jobs) ->
+    ?LOG_NOTICE(
+        "holt: copy_all of ~ts: ~s",
+        [names(maps:keys(Jobs)), describe(Step)],
+        (holt_log:meta())#{holt_copy_step => Step}
+    ),
+    lists:foldl(fun act/2, Jobs, Actions).
+
+-spec act(holt_copy_plan:action(), jobs()) -> jobs().
+act({swap, Side, Type, Old, New}, Jobs) ->
+    #{Type := #{Side := Store}} = Jobs,
+    ok = swap(Side, Type, Store, Old, New),
+    Jobs;
+act({raise_tokens, Type}, Jobs) ->
+    #{Type := #{source := Source} = Job} = Jobs,
+    _ = [
+        use(target, raise_tokens, [use(source, last_token, [], Job) + ?TOKEN_MARGIN], Job)
+     || holt_entity_store:has(last_token, Source)
+    ],
+    Jobs;
+act(OnRows, Jobs) when is_tuple(OnRows) ->
+    maps:update_with(element(2, OnRows), fun(Job) -> holt_copy_rows:act(OnRows, Job) end, Jobs);
+act(OnMembers, Jobs) ->
+    case holt_copy_members:act(OnMembers, maps:keys(Jobs)) of
+        ok -> Jobs;
+        {error, Why} -> fail(Why)
+    end.
+
+-spec swap(source | target, module(), holt_entity_store:store(), Mark, Mark) -> ok when
+    Mark :: holt_copy_plan:mark().
+swap(Side, Type, Store, Old, New) ->
+    case answer(Side, holt_copy_marks:swap(Store, Old, New)) of
+        true -> ok;
+        false -> fail({interrupted, Type})
+    end.
+
+%%--------------------------------------------------------------------
+%% The log
+
+-spec describe(holt_copy_plan:step()) -> string().
+describe(check) -> "checking the members and the target";
+describe(mark_target) -> "marking the target as incomplete";
+describe(clear) -> "clearing any partial copy";
+describe(drain) -> "delivering queued casts";
+describe(close) -> "closing the source";
+describe(copy) -> "copying the rows";
+describe(verify) -> "verifying the copy";
+describe(commit) -> "marking the source as moved";
+describe(finish) -> "the source is moved; a repeat now only finishes";
+describe(open_target) -> "opening the target".
+
+-spec log_outcome(outcome(), [module()]) -> ok.
+log_outcome({ok, _Counts}, Types) ->
+    Format = "holt: copy_all of ~ts: done; now deploy the nodes with the new store",
+    ?LOG_NOTICE(Format, [names(Types)], holt_log:meta());
+log_outcome({error, Why}, Types) ->
+    ?LOG_ERROR("holt: copy_all of ~ts has failed: ~ts", [names(Types), why(Why)], holt_log:meta()).
+
+-spec why(holt_entity:not_copied()) -> unicode:chardata().
+why({source_error, Reason}) -> ["the source: ", holt_entity_store:explain(Reason)];
+why({target_error, Reason}) -> ["the target: ", holt_entity_store:explain(Reason)];
+why(Other) -> [holt_error:show(Other, 20), "; see docs/guides/moving.md"].
+
+-spec names([module()]) -> unicode:chardata().
+names(Types) ->
+    lists:join(", ", [holt_error:name(Type) || Type <- lists:sort(Types)]).

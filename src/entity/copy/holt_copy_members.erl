@@ -1,0 +1,112 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc What the members of the types do for {@link holt_copy}.
+%%
+%% A member keeps no state of a copy.  It only reads its store's mark again, as it does at its boot
+%% and as long as the mark refuses it.  So a request that comes late does no harm.
+-module(holt_copy_members).
+
+-export([act/2, refresh/1]).
+%% For other nodes
+-export([local/2]).
+
+-include_lib("kernel/include/logger.hrl").
+
+-define(ASK_MS, 5000).
+%% One entity that hangs must not prevent the copy.
+-define(STALL_MS, 30000).
+
+-type action() :: check_members | drain | close_members.
+
+%% @doc Returns when every member has done its part.  A drain and an eviction end by themselves, and
+%% so does the wait for a node that freezes.
+-spec act(action(), [module()]) -> ok | {error, holt_entity:not_copied()}.
+act(Action, Types) ->
+    Members = members(Types),
+    IsOlder = fun(Node) -> holt_remote:is_linked(Node) andalso holt_release:is_before(Node, 8) end,
+    case lists:usort([Node || {Node, _Type} <- Members, IsOlder(Node)]) of
+        [] when Action =:= check_members -> ask(Members, Action, ?ASK_MS);
+        [] -> ask(Members, Action, holt_deadline:timeout_ms(infinity));
+        Older -> {error, {older_members, Older}}
+    end.
+
+%% @doc Has the members read the marks now.  One that misses this does so a moment later.
+-spec refresh([module()]) -> ok.
+refresh(Types) ->
+    _OkOrSilent = ask(members(Types), refresh, ?ASK_MS),
+    ok.
+
+%% A member that has frozen is absent, but still connected.
+-spec members([module()]) -> [{node(), module()}].
+members(Types) ->
+    lists:usort([
+        {Node, Type}
+     || Type <- Types,
+        #{actor := Actor, member := {_, Node}, sight := Sight} <- holt_view:all(Type),
+        not holt_actor:is_daemon(Actor),
+        Sight =/= absent orelse lists:member(Node, nodes())
+    ]).
+
+-spec ask([{node(), module()}], action() | refresh, Ms :: non_neg_integer()) ->
+    ok | {error, holt_entity:not_copied()}.
+ask(Members, Action, Ms) ->
+    Calls = [{Node, holt_copy_members, local, [Action, Type]} || {Node, Type} <- Members],
+    Answers = lists:zip(Members, holt_remote:multicall(Calls, Ms)),
+    Silent = lists:usort([Node || {{Node, _Type}, {error, _}} <- Answers]),
+    case {Silent, [Type || {{_Node, Type}, {ok, open}} <- Answers]} of
+        {[], []} -> ok;
+        {[], [Open | _]} -> {error, {interrupted, Open}};
+        _ -> {error, {silent_members, Silent}}
+    end.
+
+%% @private
+-spec local(action() | refresh, module()) -> ok | open.
+local(check_members, _Type) ->
+    ok;
+local(drain, Type) ->
+    drain(Type, os:system_time(millisecond), none);
+local(Action, Type) ->
+    case [Config || #{name := Name} = Config <- holt_entity_config:hosted(), Name =:= Type] of
+        [#{host := Host} = Config] ->
+            _Verdict = holt_store_status:resurvey(Host),
+            await(Action, Config);
+        [] ->
+            ok
+    end.
+
+%% Under load the queues are never empty, so this waits only for the casts from before its start.
+-spec drain(module(), BeganMs :: integer(), Last :: holt_oldest:head()) -> ok.
+drain(Type, BeganMs, Last) ->
+    Try = fun() ->
+        case lists:keyfind({cast, Type}, 1, holt_oldest:all()) of
+            Last -> again;
+            {_Group, SinceMs, _Id} = Head when SinceMs =< BeganMs -> Head;
+            _NoneOrLater -> delivered
+        end
+    end,
+    case holt_deadline:poll(Try, holt_deadline:new(?STALL_MS), stalled) of
+        delivered ->
+            ok;
+        stalled ->
+            ?LOG_WARNING(
+                "holt: copy_all of ~ts leaves casts on this node that it could not deliver; "
+                "deploy node by node to keep them",
+                [holt_error:name(Type)],
+                holt_log:meta(Type, #{})
+            );
+        Next ->
+            drain(Type, BeganMs, Next)
+    end.
+
+-spec await(close_members | refresh, holt_entity_config:config()) -> ok | open.
+await(refresh, _Config) ->
+    ok;
+await(close_members, #{host := Host} = Config) ->
+    Try = fun() ->
+        case {holt_store_status:verdict(Host), holt_entity_host:is_empty(Config)} of
+            {{refused, _}, true} -> ok;
+            {{refused, _}, false} -> again;
+            _Reopened -> open
+        end
+    end,
+    holt_deadline:poll(Try, holt_deadline:new(holt_deadline:timeout_ms(infinity)), open).

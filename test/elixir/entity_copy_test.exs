@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: Apache-2.0
+Code.require_file("drivers_helper.exs", __DIR__)
+
+defmodule Holt.EntityCopyTest do
+  @moduledoc "`Holt.Entity.copy_all/2` to and from PostgreSQL, with each driver."
+  use ExUnit.Case
+
+  alias Holt.Drivers
+
+  @moduletag :capture_log
+
+  defmodule Cart do
+    use Holt.Entity, index: true, settle_ms: 1
+
+    def init(_id), do: {:ok, 0}
+    def handle_call({:add, count}, _from, total), do: {:reply, total + count, total + count}
+    def index(total), do: %{total: total}
+  end
+
+  defmodule Order do
+    use Holt.Entity, stored_as: "commandé", settle_ms: 1
+
+    def init(_id), do: {:ok, 0}
+    def handle_call(:next, _from, count), do: {:reply, count + 1, count + 1}
+  end
+
+  setup_all do: %{db: Holt.TestDatabase.start()}
+
+  setup %{db: db} do
+    for sql <- ["DROP TABLE holt_store" | Holt.Store.Postgres.schema(version: 2)],
+        do: {:ok, _} = :holt_ct_postgres.sql(db, sql)
+
+    directory = Path.join(System.tmp_dir!(), "holt_copy_#{System.pid()}_#{System.os_time()}")
+    File.mkdir!(directory)
+    on_exit(fn -> File.rm_rf!(directory) end)
+    %{sqlite: &{Holt.Store.SQLite, path: Path.join(directory, &1)}}
+  end
+
+  for driver <- Drivers.found(), not Drivers.resends?(driver) do
+    test "states move from a file to #{driver} and on to a file", %{db: db, sqlite: sqlite} do
+      postgres = Drivers.start(unquote(driver), db.port)
+      deploy(sqlite.("first"))
+      for id <- 1..20, do: Cart.call(id, {:add, id})
+      assert Order.call(1, :next) == 1
+      counts = %{Cart => 20, Order => 1}
+
+      assert run_guide(postgres) == {:ok, counts}
+      assert {{:store_error, :moved}, _} = catch_exit(Order.call(1, :next))
+      deploy(postgres)
+      assert Order.call(1, :next) == 2
+      assert Cart.count(where: [total: {:>, 15}]) == 5
+
+      assert Holt.Entity.copy_all([Order, Cart], to: sqlite.("second")) == {:ok, counts}
+      deploy(sqlite.("second"))
+      assert Order.call(1, :next) == 3
+      assert Cart.count(where: [total: {:>, 15}]) == 5
+
+      deploy(postgres)
+      assert {{:store_error, :moved}, _} = catch_exit(Order.call(1, :next))
+      assert Holt.Entity.reopen([Cart, Order]) == :ok
+      assert Order.call(1, :next) == 3
+    end
+  end
+
+  defp deploy(store) do
+    for type <- [Cart, Order] do
+      stop_supervised(type)
+      start_supervised!({type, store: store}, id: type)
+    end
+  end
+
+  defp run_guide(store) do
+    [%{code: code}] = Holt.Manual.blocks("docs/guides/moving.md", "copy_all")
+    code = String.replace(code, "{Holt.Store.Postgres, repo: MyApp.Repo}", "store")
+    aliases = "alias Holt.EntityCopyTest.{Cart, Order}\n"
+    elem(Code.eval_string(aliases <> code, store: store), 0)
+  end
+end
