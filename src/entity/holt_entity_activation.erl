@@ -33,8 +33,8 @@
 new() ->
     #attempts{}.
 
-%% @doc Has an entity on another node begin its load at once.  Such an entity does not wait long for
-%% its call, so this is only for a call's first activation.
+%% @doc Has an entity on another node begin its load at once.  If that fails, it does not wait long
+%% for its call, so this is only for a call's first activation.
 -spec for_call() -> attempts().
 for_call() ->
     #attempts{is_for_call = true}.

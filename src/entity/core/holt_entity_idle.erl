@@ -6,19 +6,26 @@
 %% timer meanwhile, and get one again when that wait is over.
 -module(holt_entity_idle).
 
--export([started/1, arm/1, rest/1, expired/1, is_busy/1]).
+-export([started/1, await_call/2, arm/1, rest/1, expired/1, is_busy/1]).
 
 -include("holt_entity_machine.hrl").
 
 %% The caller that has started an entity gets at least this time for its request, and a process
 %% without a value waits so long for another.
 -define(UNUSED_MS, 1000).
+%% A caller without a timeout may have died.
+-define(CALL_MS_MAX, 60000).
 %% An entity that is idle but has work looks again after at least this time.
 -define(BUSY_MS, 100).
 
 -spec started(#machine{}) -> #machine{}.
 started(#machine{config = #{idle_ms := Ms}} = Machine) ->
     holt_entity_effects:set_timer(idle, max(Ms, ?UNUSED_MS), Machine).
+
+%% @doc Waits as long as the caller does, whose call may be in a full connection.
+-spec await_call(Ms :: non_neg_integer(), #machine{}) -> #machine{}.
+await_call(Ms, Machine) ->
+    holt_entity_effects:set_timer(idle, max(min(Ms, ?CALL_MS_MAX), ?UNUSED_MS), Machine).
 
 -spec arm(#machine{}) -> #machine{}.
 arm(Machine) ->

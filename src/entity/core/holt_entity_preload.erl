@@ -17,19 +17,25 @@ start(Request, #machine{config = Config, now = #now{ms = Now}} = Machine) ->
     case holt_entity_admission:store([acquire, save], Request, Config) of
         none ->
             #machine{waits = {load, Number}} = Sent = holt_entity_effects:acquire(Request, Machine),
-            Sent#machine{waits = none, preload = {running, Number, Now}};
+            Loading = Sent#machine{waits = none, preload = {running, Number, Now}},
+            holt_entity_idle:await_call(Request#request.ms, Loading);
         store ->
             Machine
     end.
 
-%% @doc Keeps the writer's result.  If no request comes, the entity stops soon.
+%% @doc Keeps the writer's result.  A failure would soon be out of date, so the entity then stops
+%% unless a request comes.
 -spec finished(holt_writer_copy:result(), #machine{}) -> #machine{}.
 finished(Result, #machine{preload = {running, Number, _}, saves = Saves} = Machine) ->
-    holt_entity_idle:arm(Machine#machine{
+    Done = Machine#machine{
         waits = none,
         preload = {done, Number, Result},
         saves = holt_entity_saves:finished(Number, Saves)
-    }).
+    },
+    case Result of
+        {loaded, _, _} -> Done;
+        _Failed -> holt_entity_idle:arm(Done)
+    end.
 
 %% @doc Has a request wait for the load, and returns its result if that has come.  The request need
 %% not be the expected one, so the limits of that must not refuse it.

@@ -30,6 +30,7 @@ all() ->
             entity_is_a_process_and_a_name,
             first_call_loads_no_code_of_entities,
             call_to_a_new_peer_keeps_its_deadline_chain_and_metadata,
+            activated_entity_waits_for_a_slow_call,
             stop_waits_for_deferred_replies,
             joiner_serves_before_it_has_settled,
             node_without_the_database_takes_nothing,
@@ -126,6 +127,27 @@ call_to_a_new_peer_keeps_its_deadline_chain_and_metadata(_Config) ->
     ?assertEqual(#{}, call(A, holt_entity, call, [?E, OnB, get, ?WAIT_MS])),
     ?assertEqual(none, call(A, holt_peer_clock, convert, [B, 0])),
     ok = call(A, sys, resume, [holt_heartbeat]).
+
+%% The activation's answer lies in the connection for longer than an unused entity stays.
+activated_entity_waits_for_a_slow_call(_Config) ->
+    #{nodes := [A, B]} = cluster(2, [type(#{})], [{silence_ms, infinity}]),
+    Id = id_on(B),
+    %% The load of a stored state needs no answer from the peer.
+    _ = call(B, holt_entity, call, [?E, Id, {add, first}, ?WAIT_MS]),
+    {B, Socket} = lists:keyfind(B, 1, call(A, erlang, system_info, [dist_ctrl])),
+    Find = fun() -> call(B, holt_entity, whereis, [?E, Id]) end,
+    ok = call(B, holt_entity, stop, [?E, Id]),
+    holt_ct:await_equal(undefined, fun() -> call(A, holt_entity, whereis, [?E, Id]) end),
+    ok = call(A, inet, setopts, [Socket, [{active, false}]]),
+    Self = fun(_From, State) -> {reply, self(), State} end,
+    Call = erpc:send_request(node(), fun() ->
+        call(A, holt_entity, call, [?E, Id, Self, ?WAIT_MS])
+    end),
+    holt_ct:await_equal(true, fun() -> is_pid(Find()) end),
+    Activated = Find(),
+    ok = timer:sleep(1500),
+    ok = call(A, inet, setopts, [Socket, [{active, true}]]),
+    ?assertEqual(Activated, erpc:receive_response(Call)).
 
 stop_waits_for_deferred_replies(_Config) ->
     #{nodes := [A, B]} = cluster(2, [type(#{distribution => local})]),
