@@ -61,31 +61,41 @@ extras() ->
 with_waiter(Node, Extras) when is_map_key(Node, Extras) ->
     Extras;
 with_waiter(Node, Extras) ->
-    Extras#{Node => {start_waiter(Node), 0}}.
+    Extras#{Node => {waiter(Node), 0}}.
 
-%% No process has this name.  The send returns when the queue is below its limit again, or closed.
--spec start_waiter(node()) -> pid().
-start_waiter(Node) ->
-    spawn(erlang, send, [{?MODULE, Node}, room, [noconnect]]).
+%% A connection's senders share a process that exits when the queue is below its limit again, or
+%% closed.  Its message has no receiver.
+-spec waiter(node()) -> pid().
+waiter(Node) ->
+    Name = holt_atom:derive("holt.", Node, ".room"),
+    case whereis(Name) of
+        undefined -> share(Name, spawn(erlang, send, [{?MODULE, Node}, room, [noconnect]]));
+        Waiter -> Waiter
+    end.
+
+-spec share(Name :: atom(), Waiter :: pid()) -> pid().
+share(Name, Waiter) ->
+    try register(Name, Waiter) of
+        true -> Waiter
+    catch
+        %% It has exited already, or another sender was first.
+        error:badarg -> Waiter
+    end.
 
 %% @doc Queues messages in a full connection if that has had room since this process first tried,
 %% and returns their number.  It is for messages that nothing repeats, which a connection to a
 %% frozen node would take with it when it closes.
 -spec offer_if_moving(pid(), [term()]) -> non_neg_integer().
 offer_if_moving(To, Messages) ->
-    Key = {?MODULE, node(To)},
-    case get(Key) of
-        undefined ->
-            _ = put(Key, start_waiter(node(To))),
-            0;
-        Waiter ->
-            case is_process_alive(Waiter) of
-                true ->
-                    0;
-                false ->
-                    _ = erase(Key),
-                    force_all(To, Messages)
-            end
+    Node = node(To),
+    Extras = extras(),
+    case get(?MODULE) of
+        #{Node := _HasExited} when not is_map_key(Node, Extras) ->
+            _ = put(?MODULE, Extras),
+            force_all(To, Messages);
+        _FirstTryOrStillFull ->
+            _ = put(?MODULE, with_waiter(Node, Extras)),
+            0
     end.
 
 %% The flag has no limit of its own, so it must not apply to the caller's other signals.  Dialyzer

@@ -186,6 +186,11 @@ queue_in_full_connection() ->
     end),
     Offer = fun() -> [holt_send:offer({nobody, B}, <<0:800000>>) || _ <- lists:seq(1, 100)] end,
     ?assertEqual(lists:duplicate(11, ok) ++ lists:duplicate(89, nosuspend), call(A, Offer)),
+    %% One process waits for room, however many senders there are.
+    Count = fun() -> call(A, erlang, system_info, [process_count]) end,
+    Processes = Count(),
+    [0 = call(A, holt_send, offer_if_moving, [Pid, [hello]]) || _ <- lists:seq(1, 100)],
+    ?assert(Count() < Processes + 50),
     ok = holt_test:thaw(B),
     wait_until(fun() -> call(B, holt_crdt, get, [map, key]) =:= {ok, value} end, 30000),
     wait_until(fun() -> not call(B, erlang, is_process_alive, [Pid]) end, 30000),
