@@ -88,9 +88,15 @@ checked(Result, Run, #{name := Module} = Config) ->
     case {is_current(Config), Result} of
         {true, {error, Why}} -> {error, holt_entity_redaction:failure(Why, Module, subjects(Run))};
         {true, _Success} -> Result;
-        {false, _} when Run#run.callback =:= restore -> outdated;
-        {false, _} -> {error, {crashed, version_changed}}
+        {false, _} -> discarded(Run)
     end.
+
+%% The entity's successor may handle a request again if that keeps its `request_id/0'.
+-spec discarded(#run{}) -> failure() | outdated.
+discarded(#run{callback = restore}) -> outdated;
+discarded(#run{callback = handle_call, source = Source}) when Source =/= none -> outdated;
+discarded(#run{callback = handle_cast, source = Source}) when Source =/= none -> outdated;
+discarded(_Run) -> {error, {crashed, version_changed}}.
 
 -spec subjects(#run{}) -> holt_entity_redaction:subjects().
 subjects(#run{callback = restore, arguments = [#{state := Stored}]}) -> {stored, Stored};

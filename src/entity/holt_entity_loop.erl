@@ -45,6 +45,14 @@ loop(Parent, Server) ->
             sys:handle_system_msg(Request, From, Stopper, ?MODULE, Debug, Paused);
         {'EXIT', Parent, Reason} ->
             holt_entity_server:terminate(Reason, Server);
+        {'$gen_call', From, Request} = Call ->
+            case holt_entity_relup:postpones(Request, holt_entity_server:config(Server)) of
+                true ->
+                    ok = gen:reply(From, {error, delayed}),
+                    loop(Parent, Server);
+                false ->
+                    continue(Parent, holt_entity_server:serve(Call, Server))
+            end;
         Message ->
             continue(Parent, holt_entity_server:serve(Message, Server))
     after ?HIBERNATE_MS ->

@@ -62,7 +62,7 @@ children(true, #{store := Store, names := Names} = Config) ->
     Own = [names_spec(Names), Host, drain_spec(Config) | holt_entity_alarms:child_specs(Config)],
     Shared = holt_entity_store:child_specs(Store) ++ holt_entity_places:child_specs(Config),
     Shared ++ holt_entity_lost_states:child_specs(Config) ++
-        [holt_entity_relup:child_spec(Config) | Own].
+        holt_entity_relup:child_specs(Config) ++ Own.
 
 -spec drain_spec(holt_entity_config:config()) -> supervisor:child_spec().
 drain_spec(Config) ->

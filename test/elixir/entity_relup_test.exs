@@ -35,11 +35,55 @@ defmodule Holt.EntityRelupTest do
   end
 
   test "an entity that the release handler has missed loads again", %{node: node} do
-    activate = &[{:holt_entity, :call, [:purse, &1, {:add, 7}]}]
+    activate = &[{:holt_entity, :call, [:purse, &1, {:add, 7}, %{retry: true}]}]
     Relup.install(node, :up, purse(:cents_in_memory), activate.(2))
     assert cents(node, 2) == 700
     Relup.install(node, :down, purse(:euros), activate.(3))
     assert Enum.map(1..3, &cents(node, &1)) == [700, 700, 700]
+  end
+
+  test "an entity with a backlog is suspended, and fails no call", %{node: node} = context do
+    %{pid: pid, book: book} = context
+    calls = for _ <- 1..3, do: add_slowly(node, 1, book, %{})
+    Lab.await(fn -> queued(node, pid, :"$gen_call") == 2 and Lab.notes(book) != [] end)
+    upgrade = Task.async(Relup, :install, [node, :up, purse(:cents_in_memory)])
+    Lab.await(fn -> queued(node, pid, :system) > 0 end)
+    release(node, pid)
+    Task.await(upgrade, :infinity)
+    for number <- 2..3, do: release(node, held(book, number))
+    assert Enum.sort(Task.await_many(calls, :infinity)) == [800, 900, 1000]
+    assert Lab.notes(book) == List.duplicate({:held, pid}, 3)
+  end
+
+  test "an upgrade waits for a handler that it has not listed", %{node: node, book: book} do
+    # The release handler lists the processes of both modules, and suspends this one first.
+    start = {Agent, :start_link, [Function, :identity, [book]]}
+    [{:ok, first}] = Relup.start([node], %{id: :first, start: start})
+    Test.call(node, Agent, :cast, [first, Lab.Delivery, :hold, []])
+    upgrade = Task.async(Relup, :install, [node, :up, purse(:cents_in_memory), [], [Agent]])
+    Lab.await(fn -> queued(node, held(book, 1), :system) > 0 end)
+
+    call = add_slowly(node, 2, book, %{})
+    unlisted = held(book, 2)
+    release(node, first)
+    Lab.await(fn -> queued(node, unlisted, :system) > 0 or not Process.alive?(upgrade.pid) end)
+    release(node, unlisted)
+    Task.await(upgrade, :infinity)
+    assert Task.await(call, :infinity) == 100
+    assert cents(node, 2) == 100
+  end
+
+  test "a call with retry runs again if the code changes under it", %{node: node, book: book} do
+    hold = [{Lab.Delivery, :hold, [book]}]
+    upgrade = Task.async(Relup, :install, [node, :up, purse(:cents_in_memory), hold])
+    installer = held(book, 1)
+    call = add_slowly(node, 2, book, %{retry: true})
+    missed = held(book, 2)
+    release(node, installer)
+    Task.await(upgrade, :infinity)
+    release(node, missed)
+    release(node, held(book, 3))
+    assert Task.await(call, :infinity) == 100
   end
 
   test "a plain reload after an upgrade passivates nothing", %{node: node, pid: pid} do
@@ -96,6 +140,24 @@ defmodule Holt.EntityRelupTest do
     Lab.await(fn -> Lab.logs(book, "keeps version 1 after a hot upgrade") == [node] end)
   end
 
+  defp add_slowly(node, id, book, options) do
+    arguments = [:purse, id, {:hold, book}, Map.put(options, :timeout, 60_000)]
+    Task.async(Test, :call, [node, Lab, :attempt, [:holt_entity, :call, arguments]])
+  end
+
+  defp held(book, number) do
+    pids = fn -> for {:held, pid} <- Lab.notes(book), do: pid end
+    Lab.await(fn -> length(pids.()) >= number end)
+    Enum.at(pids.(), number - 1)
+  end
+
+  defp release(node, pid), do: Test.call(node, :erlang, :send, [pid, :go])
+
+  defp queued(node, pid, tag) do
+    {:messages, messages} = Test.call(node, Process, :info, [pid, :messages])
+    Enum.count(messages, &match?({^tag, _, _}, &1))
+  end
+
   defp cents(node, id), do: entity(node, :call, [id, {:add, 0}])
   defp entity(node, function, more), do: Test.call(node, :holt_entity, function, [:purse | more])
 
@@ -103,6 +165,9 @@ defmodule Holt.EntityRelupTest do
     Relup.compile(:purse, """
     start_link(Options) -> holt_entity:start_link(purse, Options).
     version() -> #{if kind == :cents_migrated, do: 2, else: 1}.
+    handle_call({hold, Book}, From, Sum) ->
+        'Elixir.Lab.Delivery':hold(Book),
+        handle_call({add, 1}, From, Sum);
     #{source(kind)}init(_Id) -> {ok, 0}.
     """)
   end

@@ -65,7 +65,7 @@
     | delete
     | erase
     | stop.
-%% `outdated': the module has another version by now, and the callback has not run.
+%% `outdated': the module has another version by now, and the callback has had no effect.
 -type returned() :: {ok, #outcome{}} | {error, holt_entity:failure()} | outdated.
 %% `ran' has the result of a call that took {@link holt_entity_shortcut}.
 %% `expected' can only be the first event, and has what is known of a call that is on its way.

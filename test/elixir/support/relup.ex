@@ -25,14 +25,15 @@ defmodule Lab.Relup do
 
   @doc """
   Runs the instructions that `{update, Module, {advanced, []}}` stands for. The calls in `meanwhile`
-  are made once the processes are suspended.
+  are made once the processes are suspended. Those of the `earlier` modules are suspended first.
   """
-  def install(node, direction, {module, _beam} = code, meanwhile \\ []) do
+  def install(node, direction, {module, _beam} = code, meanwhile \\ [], earlier \\ []) do
     load = {:apply, {__MODULE__, :load, [code]}}
     convert = {:code_change, direction, [{module, []}]}
     steps = if direction == :up, do: [load, convert], else: [convert, load]
     calls = for call <- meanwhile, do: {:apply, call}
-    script = [:point_of_no_return, {:suspend, [module]}] ++ calls ++ steps ++ [resume: [module]]
+    modules = earlier ++ [module]
+    script = [:point_of_no_return, {:suspend, modules}] ++ calls ++ steps ++ [resume: modules]
     {:ok, []} = Test.call(node, :release_handler_1, :eval_script, [script, [], [], [], []])
   end
 

@@ -64,13 +64,6 @@ add_euro({named, Id}) ->
     holt_names:call(shop_names, Id, add_euro, ?MS);
 add_euro({singleton, _}) ->
     holt_singleton:call(main_till, add_euro, ?MS);
-add_euro({entity, _} = Id) ->
-    holt_entity:call(shop_purse, Id, add_euro, ?MS);
-%% These entities are activated all the time, so the release handler misses some.  If the code
-%% changes during the handler of such an entity, the call fails and stores nothing.
-add_euro({fleeting, _} = Id) ->
-    try
-        holt_entity:call(shop_purse, Id, add_euro, ?MS)
-    catch
-        exit:{{crashed, version_changed}, _} -> add_euro(Id)
-    end.
+%% Fleeting entities are activated all the time, so the release handler misses some.
+add_euro({Kind, _} = Id) when Kind =:= entity; Kind =:= fleeting ->
+    holt_entity:call(shop_purse, Id, add_euro, ?MS).
