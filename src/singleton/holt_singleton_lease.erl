@@ -16,7 +16,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([start_link/1, token/1, not_ready/0, check_all/0]).
+-export([start_link/1, token/1, standing/1, not_ready/0, check_all/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 %% How long a stopping node waits at least for the child's open calls and casts, and how long if its
@@ -41,6 +41,8 @@
     token = none :: holt_store:token() | none,
     %% The request to the store that is under way, and when its task was started.
     task = none :: {pid(), acquire | renew, StartedMs :: integer()} | none,
+    %% How far the wall clock was ahead of the monotonic one before the last request.
+    epoch_ms = 0 :: integer(),
     guard = none :: pid() | none,
     child = none :: pid() | none,
     backoff = holt_singleton_backoff:new() :: holt_singleton_backoff:backoff(),
@@ -62,14 +64,25 @@
 start_link(#{lease := Name} = Config) ->
     gen_server:start_link({local, Name}, ?MODULE, Config, []).
 
-%% @doc Returns the token while this node's lease is valid by its own clock.
+%% @doc Returns the token while this node's lease is valid by its own clocks.
 -spec token(holt_singleton_sup:config()) -> {ok, holt_store:token()} | error.
-token(#{lease := Table}) ->
+token(#{lease_ms := Ms} = Config) ->
+    holt_deadline:poll(fun() -> standing(Config) end, holt_deadline:new(Ms), error).
+
+%% @doc Returns `again' if the lease has ended by the wall clock alone, until the store has decided.
+-spec standing(holt_singleton_sup:config()) -> {ok, holt_store:token()} | error | again.
+standing(#{lease := Table}) ->
     try ets:lookup(Table, token) of
-        [{token, Token, Until}] ->
-            case holt_deadline:left(Until) of
-                0 -> error;
-                _ -> {ok, Token}
+        [{token, Token, Until, WallUntil}] ->
+            case {holt_deadline:left(Until), os:system_time(millisecond) < WallUntil} of
+                {0, _} ->
+                    error;
+                {_, true} ->
+                    {ok, Token};
+                {_, false} ->
+                    %% It notices the jump ahead of its tick, which leads to check_all/0.
+                    _ = holt_heartbeat:is_waking(),
+                    again
             end;
         [] ->
             error
@@ -84,8 +97,7 @@ not_ready() ->
     Deadline = holt_deadline:new(?CHECK_MS),
     [
         {no_store, Id, Reason}
-     || {Name, _OrphanMs} <- holt_nif:instances(),
-        {Id, Lease} <- [holt_node_facts:get({?MODULE, Name})],
+     || {Id, Lease} <- all(),
         Reason <- holt_deadline:poll(fun() -> faults(Lease) end, Deadline, [not_checked])
     ].
 
@@ -93,12 +105,12 @@ not_ready() ->
 %% and only the store can tell that from a step of the wall clock.
 -spec check_all() -> ok.
 check_all() ->
-    Leases = [
-        Lease
-     || {Name, _OrphanMs} <- holt_nif:instances(),
-        {_Id, Lease} <- [holt_node_facts:get({?MODULE, Name})]
-    ],
-    lists:foreach(fun(Lease) -> gen_server:cast(Lease, check) end, Leases).
+    lists:foreach(fun({_Id, Lease}) -> gen_server:cast(Lease, check) end, all()).
+
+-spec all() -> [{Id :: term(), Lease :: atom()}].
+all() ->
+    Facts = [holt_node_facts:get({?MODULE, Name}) || {Name, _OrphanMs} <- holt_nif:instances()],
+    [Fact || Fact <- Facts, Fact =/= none].
 
 -spec faults(Lease :: atom()) -> [Reason :: term()] | again.
 faults(Lease) ->
@@ -342,8 +354,9 @@ compete(#data{tries = Tries, config = Config} = Data) ->
 
 -spec request(acquire | renew, [term()], #data{}) -> #data{}.
 request(Request, Arguments, #data{config = #{store := Store}} = Data) ->
+    Asking = Data#data{epoch_ms = os:system_time(millisecond) - holt_deadline:now_ms()},
     Pid = spawn_link(task(Store, Request, Arguments)),
-    Data#data{task = {Pid, Request, holt_deadline:now_ms()}, is_woken = false}.
+    Asking#data{task = {Pid, Request, holt_deadline:now_ms()}, is_woken = false}.
 
 -dialyzer({no_return, task/3}).
 -spec task(holt_entity_store:store(), acquire | renew, [term()]) -> fun(() -> no_return()).
@@ -405,7 +418,7 @@ give_up_start(#data{config = #{name := Registry, id := Id}, hangs = Hangs} = Dat
 -spec extend(SentMs :: integer(), #data{}) -> #data{}.
 extend(SentMs, #data{config = #{lease := Table, lease_ms := Ms}, token = Token} = Data) ->
     At = fun(Percent) -> SentMs + Ms * Percent div 100 end,
-    true = ets:insert(Table, {token, Token, At(90)}),
+    true = ets:insert(Table, {token, Token, At(90), At(90) + Data#data.epoch_ms}),
     RenewAt =
         case Data#data.is_woken of
             true -> SentMs;

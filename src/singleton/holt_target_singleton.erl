@@ -18,11 +18,12 @@
 %% singleton is not running in this node's tree.
 -spec find(Id :: term()) -> pid() | again | elsewhere.
 find(Id) ->
-    case holt_singleton_sup:find(Id) of
-        #{store := none, name := Sup} -> find_child(Sup, Id);
-        #{name := Registry} -> newest(holt_read:lookup(Registry, holder));
-        none -> elsewhere
-    end.
+    find(Id, holt_singleton_sup:find(Id)).
+
+-spec find(Id :: term(), holt_singleton_sup:config() | none) -> pid() | again | elsewhere.
+find(Id, #{store := none, name := Sup}) -> find_child(Sup, Id);
+find(_Id, #{name := Registry}) -> newest(holt_read:lookup(Registry, holder));
+find(_Id, none) -> elsewhere.
 
 -spec find_child(Supervisor :: atom(), Id :: term()) -> pid() | again | elsewhere.
 find_child(Sup, Id) ->
@@ -53,10 +54,18 @@ find_elsewhere(Id) ->
 
 -spec resolve(Id :: term(), request()) -> term().
 resolve(Id, Request) ->
-    case find(Id) of
-        elsewhere -> elsewhere;
-        Found -> holt_target_process:choose(Found, fun() -> is_last(Id) end, Request)
+    Config = holt_singleton_sup:find(Id),
+    case {is_lease_in_doubt(Config), find(Id, Config)} of
+        {true, _} -> lease_in_doubt;
+        {_, elsewhere} -> elsewhere;
+        {_, Found} -> holt_target_process:choose(Found, fun() -> is_last(Id) end, Request)
     end.
+
+-spec is_lease_in_doubt(holt_singleton_sup:config() | none) -> boolean().
+is_lease_in_doubt(#{store := Store} = Config) when Store =/= none ->
+    holt_singleton_lease:standing(Config) =:= again;
+is_lease_in_doubt(_NoLease) ->
+    false.
 
 %% The lease of a singleton may go to a node that has yet to start.
 -spec is_last(Id :: term()) -> boolean().
@@ -67,6 +76,8 @@ is_last(Id) ->
     end.
 
 -spec absent(term(), Id :: term(), request(), holt_deadline:deadline()) -> holt_target:step().
+absent(lease_in_doubt, _Id, Request, _Deadline) ->
+    {pause, Request};
 absent(elsewhere, Id, Request, Deadline) ->
     IsAlone = fun() ->
         nodes() =:= [] andalso not holt_elsewhere:is_starting() andalso find(Id) =:= elsewhere

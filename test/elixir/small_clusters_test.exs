@@ -43,11 +43,29 @@ defmodule Holt.SmallClustersTest do
   end
 
   @tag :extended
+  test "the successors stay if the connection has closed too, with no heartbeat in it" do
+    {a, b, clocks} = pair_with_clocks()
+    Lab.await(fn -> is_integer(Test.call(a, :holt_peer_clock, :convert, [b, 0])) end)
+
+    {successors, ms} =
+      replace(a, [b], fn ->
+        :ok = Test.call(b, :application, :set_env, [:kernel, :dist_auto_connect, :never])
+        true = Test.call(b, Node, :disconnect, [a])
+        Process.sleep(@silence_ms)
+      end)
+
+    shift(clocks, -ms, -ms)
+    :ok = Test.thaw(a)
+    Lab.await(fn -> Test.call(b, Node, :connect, [a]) end)
+    assert running([a, b]) == successors
+  end
+
+  @tag :extended
   test "a jump of the clock has a lease checked at once" do
     db = :holt_ct_postgres.start()
     on_exit(fn -> :holt_ct_postgres.stop(db) end)
     {clocks, args} = clocks()
-    child = %{id: :job, start: {:gen_event, :start_link, []}}
+    child = %{id: :job, start: {Agent, :start_link, [Map, :new, []]}}
     options = %{child: child, store: :holt_ct_postgres.store(%{}), lease_ms: 3_600_000}
     children = [:holt_ct_postgres.pool(db), :holt_singleton.child_spec(options)]
     %{nodes: [a]} = Test.start_cluster(1, children: children, args: args)
@@ -56,10 +74,19 @@ defmodule Holt.SmallClustersTest do
     before = lease.()
     shift(clocks, 7_200_000, 0)
     Lab.await(fn -> lease.() != before end)
+
+    # Neither a call nor the token waits for the next tick to notice the jump.
+    before = lease.()
+    shift(clocks, 14_400_000, 0)
+    assert Test.call(a, :holt_singleton, :call, [:job, {:get, {Map, :keys, []}}, 30_000]) == []
+    assert lease.() != before
+    shift(clocks, 21_600_000, 0)
+    assert {:ok, _} = token = Test.call(a, :holt_singleton, :token, [:job])
     assert Test.call(a, Process, :alive?, [pid])
 
     {:ok, _} = :holt_ct_postgres.sql(db, "UPDATE holt_store SET token = DEFAULT")
-    shift(clocks, 14_400_000, 0)
+    shift(clocks, 28_800_000, 0)
+    assert Test.call(a, :holt_singleton, :token, [:job]) != token
     Lab.await(fn -> not Test.call(a, Process, :alive?, [pid]) end)
   end
 
@@ -196,12 +223,13 @@ defmodule Holt.SmallClustersTest do
   end
 
   # Freezes a node, and returns its children's successors and a time for which it has not run.
-  defp replace(frozen, [other | _] = others) do
+  defp replace(frozen, [other | _] = others, first \\ fn -> :ok end) do
     :ok = Test.call(frozen, :logger, :set_primary_config, [:level, :none])
     threads = "/proc/#{:holt_test.os_pid(frozen)}/task/*/stat"
     :ok = Test.freeze(frozen)
     Lab.await(fn -> Enum.all?(Path.wildcard(threads), &(File.read!(&1) =~ ") T ")) end)
     began = System.monotonic_time(:millisecond)
+    first.()
     Lab.await(fn -> length(Lab.alive(others)) == length(@keys) end)
     assert add(other, :milk) == [[:milk, :tea]]
     {Enum.sort(Lab.alive(others)), System.monotonic_time(:millisecond) - began - 1}

@@ -49,7 +49,7 @@ fact({children, Sup, _Ids}) ->
     end;
 fact({lease, Id}) ->
     Config = holt_singleton_sup:find(Id),
-    [{{lease, Id}, held} || Config =/= none, holt_singleton_lease:token(Config) =/= error];
+    [{{lease, Id}, held} || Config =/= none, holt_singleton_lease:standing(Config) =/= error];
 fact({stuck, Type}) ->
     [{{stuck, Type, Kind}, holt_entity_stuck:count(Type, Kind)} || Kind <- [cast, alarm]];
 fact(_Other) ->

@@ -6,10 +6,8 @@
 %% decides when a node is `suspect' or `silent' (include/holt/detector.h). Replica processes get
 %% `{holt_node, Node, {silent, LagMs} | alive}', and other processes read {@link state/1}.
 %%
-%% It also notices when this node itself was paused, and notifies the supervisors and registries.
-%% In a suspended machine the monotonic clock stands still, so the wall clock counts too.  That may
-%% be corrected only some time after the resume, so the clocks in the peers' heartbeats count as
-%% well.  A step of the wall clock thus looks like a pause in which nothing was taken over.
+%% It also notices when this node itself was paused ({@link holt_pause}), and notifies the
+%% supervisors and registries.
 %%
 %% The process never waits for a connection, and never closes one. It opens only those that were
 %% lost in a pause.
@@ -37,7 +35,6 @@
 -define(CLOCK, {clock}).
 
 -type state() :: alive | suspect | silent.
--type clocks() :: {MonotonicMs :: integer(), WallMs :: integer()}.
 
 -record(data, {
     silence_ms :: pos_integer() | infinity,
@@ -47,7 +44,8 @@
     await_end :: fun(() -> ok),
     %% The monitor of the process that runs that function, after a pause.
     waking = none :: reference() | none,
-    ticked = clocks() :: clocks()
+    ticked = clocks() :: holt_pause:clocks(),
+    peers = #{} :: holt_pause:peers()
 }).
 
 %% @doc Starts the detector. After a pause, the node counts as waking until `AwaitEnd' has returned.
@@ -121,31 +119,23 @@ is_waking() ->
         exit:_ApplicationIsStopped -> false
     end.
 
--spec woke_at(clocks()) -> integer() | none.
+-spec woke_at(holt_pause:clocks()) -> integer() | none.
 woke_at({Now, _} = Clocks) ->
     case ets:lookup(?TABLE, ?CLOCK) of
         [{_, {Ticked, WokeMs}}] ->
-            case is_long_pause(elapsed_ms(Ticked, Clocks)) of
-                true -> Now;
-                false -> WokeMs
+            case holt_pause:by_clocks(Ticked, Clocks, long_pause_ms()) of
+                {paused, _, _} -> Now;
+                none -> WokeMs
             end;
         [] ->
             none
     end.
 
--spec clocks() -> clocks().
+-spec clocks() -> holt_pause:clocks().
 clocks() ->
     {erlang:monotonic_time(millisecond), os:system_time(millisecond)}.
 
--spec elapsed_ms(From :: clocks(), To :: clocks()) -> integer().
-elapsed_ms({FromMs, FromWallMs}, {ToMs, ToWallMs}) ->
-    max(ToMs - FromMs, ToWallMs - FromWallMs).
-
-%% Whether the peers may have taken over after this time without a tick.
--spec is_long_pause(Ms :: integer()) -> boolean().
-is_long_pause(Ms) ->
-    Ms > long_pause_ms().
-
+%% The peers may have taken over after this time without a tick.
 -spec long_pause_ms() -> pos_integer().
 long_pause_ms() ->
     3 * late_ms().
@@ -224,6 +214,10 @@ handle_info({clock, Node, Ms}, Data) when is_atom(Node), is_integer(Ms) ->
     {noreply, compare_clocks(Node, Ms, Data)};
 handle_info({clock_jumped, Node, Ms}, Data) when is_atom(Node), is_integer(Ms) ->
     ok = holt_peer_clock:jumped(Node, Ms),
+    {noreply, lose_clock(Node, Data)};
+%% A node that was suspended needs this time before it gets the takeovers.
+handle_info({nodeup, Node, _Info}, #data{peers = Peers} = Data) when is_map_key(Node, Peers) ->
+    ok = holt_peer_clock:send(Node),
     {noreply, Data};
 handle_info(tick, #data{detector = none} = Data) ->
     lists:foreach(fun holt_peer_clock:send/1, nodes()),
@@ -237,7 +231,7 @@ handle_info({{pinged, Node}, _Monitor, process, _Pid, _Reason}, #data{pinging = 
 handle_info({awake, Monitor, process, _Pid, _Reason}, #data{waking = Monitor} = Data) ->
     {noreply, report_pause(Data#data{waking = none})};
 handle_info({nodedown, Node, Info}, #data{contacts = Contacts} = Before) ->
-    Data = report_pause(Before),
+    Data = lose_clock(Node, report_pause(Before)),
     ok = reconnect(Node, maps:from_list(Info)),
     Row = ets:take(?TABLE, Node),
     ok = publish_suspects(suspects() -- [Node]),
@@ -270,42 +264,37 @@ add(Node, #data{detector = Detector, contacts = Contacts} = Data) ->
 %% The supervisors must know of a pause before they receive the takeovers. A peer sends those only
 %% after it has heard from this node again, and this process has a high priority.
 -spec report_pause(#data{}) -> #data{}.
-report_pause(#data{ticked = {TickMs, _} = Ticked, waking = Waking} = Data) ->
+report_pause(#data{ticked = Ticked, waking = Waking} = Data) ->
     {Now, WallMs} = Clocks = clocks(),
     true = ets:insert(?TABLE, {?CLOCK, {Clocks, woke_at(Clocks)}}),
-    Ms = elapsed_ms(Ticked, Clocks),
     Next = Data#data{ticked = Clocks},
-    case is_long_pause(Ms) of
-        true ->
-            announce_jump(Ms - (Now - TickMs), wake(Ms, Next));
-        false when Waking =:= none ->
+    case holt_pause:by_clocks(Ticked, Clocks, long_pause_ms()) of
+        {paused, Ms, MissedMs} ->
+            wake(Ms, MissedMs, Next);
+        none when Waking =:= none ->
             ok = holt_nif:stay_awake(Now + long_pause_ms(), WallMs + long_pause_ms()),
             Next;
-        false ->
+        none ->
             Next
     end.
 
-%% One suspension shows in the wall clock and in many heartbeats, which share one report.
+%% One suspension shows in the wall clock and in each peer's clock, which share one report.
 -spec compare_clocks(node(), PeerMs :: integer(), #data{}) -> #data{}.
 compare_clocks(Node, PeerMs, Before) ->
-    GainMs = holt_peer_clock:received(Node, PeerMs),
-    Data = report_pause(Before),
-    case is_long_pause(GainMs) andalso Data#data.waking =:= none of
-        true -> announce_jump(GainMs, wake(GainMs, Data));
-        false -> Data
+    ok = holt_peer_clock:received(Node, PeerMs),
+    #data{ticked = {Now, _}, peers = Peers, waking = Waking} = Data = report_pause(Before),
+    {Verdict, Next} = holt_pause:by_peer(Node, PeerMs, Now, long_pause_ms(), Peers),
+    case Verdict of
+        {paused, Ms, MissedMs} when Waking =:= none -> wake(Ms, MissedMs, Data#data{peers = Next});
+        _NoneOrKnown -> Data#data{peers = Next}
     end.
 
-%% The peers hear this, so it has to follow the report.  In a freeze the clock has missed nothing.
--spec announce_jump(MissedMs :: integer(), #data{}) -> #data{}.
-announce_jump(MissedMs, Data) ->
-    case MissedMs > late_ms() of
-        true -> holt_peer_clock:announce_jump();
-        false -> ok
-    end,
-    Data.
+-spec lose_clock(node(), #data{}) -> #data{}.
+lose_clock(Node, #data{ticked = {Now, _}, peers = Peers} = Data) ->
+    Data#data{peers = holt_pause:lost(Node, Now, Peers)}.
 
--spec wake(PausedMs :: pos_integer(), #data{}) -> #data{}.
-wake(PausedMs, #data{await_end = AwaitEnd, ticked = {Now, _} = Clocks} = Data) ->
+-spec wake(PausedMs :: integer(), MissedMs :: integer(), #data{}) -> #data{}.
+wake(PausedMs, MissedMs, #data{await_end = AwaitEnd, ticked = {Now, _} = Clocks} = Data) ->
     ok = holt_nif:stay_awake(Now, 0),
     true = ets:insert(?TABLE, {?CLOCK, {Clocks, Now}}),
     ok = notify(node(), woke),
@@ -315,6 +304,11 @@ wake(PausedMs, #data{await_end = AwaitEnd, ticked = {Now, _} = Clocks} = Data) -
         holt_nif:children_tune(Name, paused, min(PausedMs, 1 bsl 31))
     end,
     lists:foreach(Report, holt_nif:instances()),
+    %% The peers hear this, so it has to follow the report.
+    case MissedMs > late_ms() of
+        true -> holt_peer_clock:announce_jump();
+        false -> ok
+    end,
     {_, Monitor} = spawn_opt(AwaitEnd, [{monitor, [{tag, awake}]}]),
     Data#data{waking = Monitor}.
 

@@ -23,24 +23,13 @@ send(Node) ->
     _ = erlang:send({holt_heartbeat, Node}, Clock, [noconnect, nosuspend]),
     ok.
 
-%% @doc Takes a peer's time, and returns by how much its clock has gained on this node's.
-%%
-%% The heartbeats that have waited for a suspended machine arrive together, and each gains only one
-%% interval.  So gains add up until a heartbeat has none.
--spec received(node(), PeerMs :: integer()) -> GainMs :: non_neg_integer().
+-spec received(node(), PeerMs :: integer()) -> ok.
 received(Node, PeerMs) ->
     Sample = PeerMs - holt_deadline:new(0),
-    Earlier = holt_node_facts:take({gain, Node}, 0),
-    NoiseMs = holt_heartbeat:late_ms() div 10,
-    {Next, Gain} =
-        case holt_node_facts:get({offset, Node}) of
-            none -> {Sample, 0};
-            Offset when Sample > Offset + NoiseMs -> {Sample, Earlier + Sample - Offset};
-            Offset -> {max(Sample, Offset - ?DRIFT_MS), 0}
-        end,
-    ok = holt_node_facts:put({offset, Node}, Next),
-    ok = holt_node_facts:put({gain, Node}, Gain),
-    Gain.
+    case holt_node_facts:get({offset, Node}) of
+        none -> holt_node_facts:put({offset, Node}, Sample);
+        Offset -> holt_node_facts:put({offset, Node}, max(Sample, Offset - ?DRIFT_MS))
+    end.
 
 %% @doc Tells the peers that this node's clock may have stood still.  They would take that for a
 %% delay, and convert their deadlines to times that are too late.
@@ -62,7 +51,7 @@ resumed(Node) ->
 -spec forget(node()) -> ok.
 forget(Node) ->
     Forget = fun(Key) -> holt_node_facts:forget(Key, holt_node_facts:get(Key)) end,
-    lists:foreach(Forget, [{offset, Node}, {gain, Node}, {resumed, Node}]).
+    lists:foreach(Forget, [{offset, Node}, {resumed, Node}]).
 
 %% @doc Returns a time of this node on the clock of another, or `none' if that has sent no time.
 -spec convert(node(), Ms :: integer()) -> integer() | none.
