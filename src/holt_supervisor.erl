@@ -370,7 +370,7 @@ await_record(Name, Id, Deadline) ->
 %%
 %% A via tuple of a holt registry also finds a child that is restarting or in quarantine, if its
 %% last successful start took that name. A child whose id is that very tuple comes first.
-%% The name of a worker under a child stands for that whole child.
+%% A worker under a child is not found, by name or by pid.
 %%
 %% Unlike in OTP, this also deletes the specification, so the id can be reused. The child gets the
 %% exit signal `shutdown' and the shutdown time of its specification. Returns `ok' once its names

@@ -272,7 +272,7 @@ defmodule Holt.DynamicSupervisor do
 
   A via tuple of a holt registry also finds a child that is restarting or in quarantine, if its last
   successful start took that name. One whose registry is not running raises `ArgumentError`.
-  The name of a worker under a child stands for that whole child.
+  A worker under a child is not found, by name or by pid.
 
   The child gets the exit signal `:shutdown` and the shutdown time of its specification. Returns
   `:ok` once its names are gone on the caller's node, or `{:error, :not_found}`. A restarting child

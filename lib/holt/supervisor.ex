@@ -173,7 +173,7 @@ defmodule Holt.Supervisor do
 
   A via tuple of a holt registry also finds a child that is restarting or in quarantine, if its last
   successful start took that name. A child whose id is that very tuple comes first.
-  The name of a worker under a child stands for that whole child.
+  A worker under a child is not found, by name or by pid.
 
   Unlike `Supervisor.terminate_child/2`, this also deletes the specification, so the id can be
   reused. The child gets the exit signal `:shutdown` and the shutdown time of its specification.

@@ -195,11 +195,11 @@ defmodule Holt.Test do
   defdelegate isolated(cluster, name_or_options), to: :holt_test
 
   @doc """
-  Stops and removes all children of a supervisor or names instance that runs on this node.
+  Stops and removes all children of a supervisor or names instance.
 
   That includes the children on other nodes, and those that are restarting or in quarantine.
   """
-  @spec terminate_children(supervisor :: atom()) :: :ok
+  @spec terminate_children(Holt.Supervisor.supervisor()) :: :ok
   defdelegate terminate_children(supervisor), to: :holt_test
 
   @doc """

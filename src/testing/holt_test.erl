@@ -325,7 +325,7 @@ check_store(Store) ->
         Result -> Result
     end.
 
-%% @doc Stops and removes all children of a supervisor or names instance that runs on this node.
+%% @doc Stops and removes all children of a supervisor or names instance.
 %%
 %% That includes the children on other nodes, and those that are restarting or in quarantine.
 %%
@@ -337,12 +337,19 @@ check_store(Store) ->
 %%   4> holt_supervisor:which_children(doc_clear).
 %%   []
 %% '''
--spec terminate_children(Supervisor :: atom()) -> ok.
+-spec terminate_children(holt_supervisor:supervisor()) -> ok.
 terminate_children(Sup) ->
+    case holt_address:on(Sup, {?MODULE, terminate_children, []}, fun clear/1, infinity) of
+        {invalid, Cause} -> erlang:error(badarg, [Sup], holt_error:info(Cause));
+        ok -> ok
+    end.
+
+-spec clear(Supervisor :: atom()) -> ok | holt_nif:invalid().
+clear(Sup) ->
     Name = holt_parts:supervisor(Sup),
     Entities = [Id || {Id, _, _, _} <- holt_entity_children:list(Name)],
     case holt_child:fold(Name, fun(Id, _Owner, _Value, Ids) -> [Id | Ids] end, Entities) of
-        {invalid, Cause} -> erlang:error(badarg, [Sup], holt_error:info(Cause));
+        {invalid, Cause} -> {invalid, Cause};
         Ids -> lists:foreach(fun(Id) -> terminate_child(Name, Id) end, Ids)
     end.
 

@@ -62,6 +62,29 @@ defmodule Holt.StopByNameTest do
     assert [{:named, ^named, _, _}] = on(a, :which_children, [Lab.Unique])
   end
 
+  test "the name of a worker below a child stops nothing, like its pid", %{a: a, b: b} do
+    worker = %{id: :worker, start: {Agent, :start_link, [Map, :new, [], [name: via(:worker)]]}}
+    start = {Supervisor, :start_link, [[worker], [strategy: :one_for_one, name: via(:tree)]]}
+    {:ok, _} = on(a, :start_child, [Lab.Unique, %{id: :tree, start: start, type: :supervisor}])
+    pid = Test.call(a, GenServer, :whereis, [via(:worker)])
+    Lab.await(fn -> on(b, :which_children, [Lab.Unique]) != [] end)
+
+    for worker <- [pid, via(:worker)],
+        do: assert(on(b, :terminate_child, [Lab.Unique, worker]) == {:error, :not_found})
+
+    crash(b, Lab.Unique, :undefined)
+    assert on(b, :terminate_child, [Lab.Unique, via(:worker)]) == {:error, :not_found}
+    assert on(b, :terminate_child, [Lab.Unique, via(:tree)]) == :ok
+  end
+
+  test "a test clears a supervisor by its pid or its node", %{a: a, b: b} do
+    for sup <- [Test.call(a, Process, :whereis, [Lab.Dynamic]), {Lab.Dynamic, a}], from <- [a, b] do
+      start(a, Lab.Dynamic, :running, [])
+      assert Test.call(from, Test, :terminate_children, [sup]) == :ok
+      assert on(a, :which_children, [Lab.Dynamic]) == []
+    end
+  end
+
   test "a test clears a supervisor whose children have neither pid nor name", %{a: a, b: b} do
     start(a, Lab.Dynamic, :crashing, [])
     crash(b, Lab.Dynamic, :restarting)

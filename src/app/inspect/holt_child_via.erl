@@ -89,21 +89,31 @@ give(Name, Module, Via, Give) ->
 -spec give_claimant(atom(), pid() | undefined, {atom(), term()} | none, give()) -> term().
 give_claimant(Name, Holder, Key, Give) ->
     IsOwner = fun(Id) ->
-        holt_succession:is_expected(Name, Id, Key) andalso not runs_beside(Holder, Name, Id)
+        is_own_name(Name, Id, Key) andalso holt_succession:is_expected(Name, Id, Key) andalso
+            not runs_beside(Holder, Name, Id)
     end,
     case lists:search(IsOwner, claimants(Name, Key)) of
         {value, Id} -> Give(Id);
         false -> {error, not_found}
     end.
 
-%% Returns whether a child runs while a process outside it has the name.  A holder that has exited
+%% The name of a worker below a child does not stand for that child, and neither does its pid.
+-spec is_own_name(atom(), Id :: term(), {Registry :: atom(), Key :: term()}) -> boolean().
+is_own_name(Name, Id, {Registry, Key}) ->
+    Hash = holt_child:name_hash(Registry, Key),
+    case {holt_parts:supervisor(Registry), holt_child:read(Name, Id)} of
+        {Name, _} when Id =:= Key -> true;
+        {_, {_Owner, _State, Child}} -> lists:member(Hash, holt_child:own_names(Child));
+        {_, none} -> false
+    end.
+
+%% Returns whether a child runs while another process has the name.  A holder that has exited
 %% since the lookup may have been the child's own, before a restart.
 -spec runs_beside(Holder :: pid() | undefined, atom(), Id :: term()) -> boolean().
 runs_beside(undefined, _Name, _Id) ->
     false;
 runs_beside(Holder, Name, Id) ->
-    is_pid(holt_arrival:process(Name, Id)) andalso above(Name, Holder) =/= {ok, Id} andalso
-        not has_exited(Holder).
+    is_pid(holt_arrival:process(Name, Id)) andalso not has_exited(Holder).
 
 -spec has_exited(pid()) -> boolean().
 has_exited(Pid) ->

@@ -17,7 +17,7 @@
 -export([read/2, write/5, pass/6, pass_unchanged/5]).
 -export([fold/3, seen/2, is_owner/3, is_presumed_dead/2]).
 -export([move/1, moving/2, mentions/2]).
--export([name_hash/2, names/1, with_names/2, has_same_names/2]).
+-export([name_hash/2, names/1, own_names/1, with_names/3, has_same_names/2]).
 
 -export_type([child/0, state/0, move/0, restart/0, shutdown/0, options/0, refusal/0]).
 -export_type([name_hash/0, written/0]).
@@ -97,6 +97,9 @@
 
 %% How long a worker may take to end, where its specification does not say, in milliseconds.
 -define(SHUTDOWN_MS, 5000).
+
+%% No hash of a name has this bit.
+-define(SEPARATOR, (1 bsl 59)).
 
 -define(FLAGS, [more_groups, static, handoff, shutdown_given]).
 
@@ -295,9 +298,21 @@ name_hash(Registry, Key) ->
 names(Child) ->
     [Hash || <<Hash:64>> <= maps:get(names, Child, <<>>)].
 
--spec with_names([name_hash()], child()) -> child().
-with_names([], Child) -> maps:remove(names, Child);
-with_names(Hashes, Child) -> Child#{names => <<<<Hash:64>> || Hash <- Hashes>>}.
+%% @doc Leaves out the names of the processes below the child.
+-spec own_names(child()) -> [name_hash()].
+own_names(Child) ->
+    lists:takewhile(fun(Hash) -> Hash < ?SEPARATOR end, names(Child)).
+
+%% @doc Lists the names of the child's own process, and after a separator the others.  That gets
+%% into the index of names too, so it differs between children.
+-spec with_names([{name_hash(), Holder :: pid()}], pid(), child()) -> child().
+with_names([], _Pid, Child) ->
+    maps:remove(names, Child);
+with_names(Names, Pid, Child) ->
+    Own = [Hash || {Hash, Holder} <- Names, Holder =:= Pid],
+    Others = [Hash || {Hash, Holder} <- Names, Holder =/= Pid],
+    Separator = [?SEPARATOR bor hd(Others) || Others =/= []],
+    Child#{names => <<<<Hash:64>> || Hash <- Own ++ Separator ++ Others>>}.
 
 %% @doc Returns true only if two records list the same names.  It decodes neither: the names come
 %% last, and a restart or a move changes only the state, which comes first.

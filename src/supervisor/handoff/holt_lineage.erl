@@ -32,7 +32,7 @@
 %% What the registries have reported about a start.
 -type reports() :: #{
     %% The names that it holds, or held until their processes exited.
-    names := [holt_child:name_hash()],
+    names := [{holt_child:name_hash(), pid()}],
     %% The names that were taken, the latest first.
     refusals := [refusal()],
     %% The holders that it was given for the names of children that are down.
@@ -236,7 +236,7 @@ take_reports() ->
     case erase(?FOUND) of
         {Registry, Key, Holder} = Found when is_pid(Holder) ->
             %% A start function may look up the process that it has just started.
-            case lists:member(holt_child:name_hash(Registry, Key), Names) of
+            case lists:keymember(holt_child:name_hash(Registry, Key), 1, Names) of
                 true -> Reports;
                 false -> Reports#{refusals := Refusals ++ [Found]}
             end;
@@ -244,28 +244,28 @@ take_reports() ->
             Reports
     end.
 
--spec take_reports([holt_child:name_hash()], [refusal()], [pid()]) -> reports().
+-spec take_reports([{holt_child:name_hash(), pid()}], [refusal()], [pid()]) -> reports().
 take_reports(Names, Refusals, Reserved) ->
     receive
         {name_wanted, Registry, Key, Pid} ->
             take_reports(held(Registry, Key, Pid) ++ Names, Refusals, Reserved);
         {name_refused, {Registry, Key, _} = Refusal} ->
             Refused = holt_child:name_hash(Registry, Key),
-            Others = [Hash || Hash <- Names, Hash =/= Refused],
+            Others = [Name || {Hash, _} = Name <- Names, Hash =/= Refused],
             take_reports(Others, [Refusal | Refusals], Reserved);
         {name_reserved, Holder} ->
             take_reports(Names, Refusals, [Holder | Reserved])
     after 0 ->
-        Hashes = lists:sublist(lists:usort(Names), ?RESERVED_MAX),
-        #{names => Hashes, refusals => Refusals, reserved => Reserved}
+        Kept = lists:sublist(lists:ukeysort(1, Names), ?RESERVED_MAX),
+        #{names => Kept, refusals => Refusals, reserved => Reserved}
     end.
 
 %% A process may crash or be outranked right after its `init', before the keeper looks at its names.
--spec held(atom(), term(), pid()) -> [holt_child:name_hash()].
+-spec held(atom(), term(), pid()) -> [{holt_child:name_hash(), pid()}].
 held(Registry, Key, Pid) ->
     Holder = holt_nif:whereis(Registry, Key),
     case is_pid(Holder) orelse (Holder =:= undefined andalso not is_process_alive(Pid)) of
-        true -> [holt_child:name_hash(Registry, Key)];
+        true -> [{holt_child:name_hash(Registry, Key), Pid}];
         false -> []
     end.
 

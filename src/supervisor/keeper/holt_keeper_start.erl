@@ -313,7 +313,7 @@ run(Name, Id, Child, Move, From) ->
     Result =
         case unless_held(Checked, Child, Reports, From, Config) of
             {own, Started} ->
-                Named = holt_child:with_names(Names, Child),
+                Named = holt_child:with_names(Names, element(2, Started), Child),
                 install(Id, Started, Named, {is_tuple(From), LastCheck}, Config);
             NotStarted ->
                 NotStarted
