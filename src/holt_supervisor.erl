@@ -740,7 +740,7 @@ count(Name) ->
 
 -spec child(atom(), term(), holt_nif:child_state(), binary()) -> child().
 child(Name, Id, State, Value) ->
-    {Said, #{type := Type, modules := Modules}} = holt_child:decode(Value),
+    {Said, Spec} = holt_child:decode(Value),
     Shown =
         case {State, Said} of
             {_, quarantined} -> undefined;
@@ -748,12 +748,7 @@ child(Name, Id, State, Value) ->
             {_, Pid} when is_pid(Pid) -> unless_lost(Name, Id, Pid);
             _ -> restarting
         end,
-    case {holt_children:config(Name), Shown} of
-        %% By what else should it be known?
-        {_, undefined} -> {Id, Shown, Type, Modules};
-        {#{ids := unique}, _} -> {Id, Shown, Type, Modules};
-        {#{ids := generated}, _} -> {undefined, Shown, Type, Modules}
-    end.
+    holt_child:describe(Id, Shown, Spec, holt_children:config(Name)).
 
 %% A member that takes a child over leaves the lost pid in the record until it has started it.
 -spec unless_lost(atom(), term(), pid()) -> pid() | restarting.

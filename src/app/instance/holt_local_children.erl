@@ -26,23 +26,16 @@ describe(Id, Owner, Value, #{name := Name} = Config) ->
     case holt_keepers:process(Name, Id) of
         [Pid] when node(Pid) =:= node() ->
             {_State, Spec} = holt_child:decode(Value),
-            {Type, Modules} = type_and_modules(Pid, Spec, Config),
-            [{shown_id(Id, Config), Pid, Type, Modules} || not has_local_supervisor(Pid)];
+            Running = with_modules(Pid, Spec, Config),
+            [holt_child:describe(Id, Pid, Running, Config) || not has_local_supervisor(Pid)];
         [] when Owner =:= here ->
-            [down(Id, holt_child:decode(Value), Config)];
+            case holt_child:decode(Value) of
+                {quarantined, Spec} -> [holt_child:describe(Id, undefined, Spec, Config)];
+                {_State, Spec} -> [holt_child:describe(Id, restarting, Spec, Config)]
+            end;
         _Elsewhere ->
             []
     end.
-
--spec down(term(), {holt_child:state(), holt_child:child()}, holt_children:config()) -> child().
-down(Id, {quarantined, #{type := Type, modules := Modules}}, _Config) ->
-    {Id, undefined, Type, Modules};
-down(Id, {_State, #{type := Type, modules := Modules}}, Config) ->
-    {shown_id(Id, Config), restarting, Type, Modules}.
-
--spec shown_id(Id :: term(), holt_children:config()) -> term().
-shown_id(Id, #{ids := unique}) -> Id;
-shown_id(_Id, #{ids := generated}) -> undefined.
 
 %% A start function may start its process under another supervisor, which then lists it.
 -spec has_local_supervisor(pid()) -> boolean().
@@ -55,14 +48,13 @@ has_local_supervisor(Pid) ->
     end.
 
 %% A named process is registered with a start function alone, which may belong to any module.
--spec type_and_modules(pid(), holt_child:child(), holt_children:config()) ->
-    {worker | supervisor, [module()] | dynamic}.
-type_and_modules(Pid, #{type := worker, start := {M, _, _}, modules := [M]}, #{names := #{}}) ->
+-spec with_modules(pid(), holt_child:child(), holt_children:config()) -> holt_child:child().
+with_modules(Pid, #{type := worker, start := {M, _, _}, modules := [M]} = Spec, #{names := #{}}) ->
     case proc_lib:translate_initial_call(Pid) of
-        {supervisor, Callback, _} -> {supervisor, [Callback]};
-        {gen_event, _, _} -> {worker, dynamic};
-        {Callback, init, 1} -> {worker, [Callback]};
-        _ -> {worker, [M]}
+        {supervisor, Callback, _} -> Spec#{type := supervisor, modules := [Callback]};
+        {gen_event, _, _} -> Spec#{modules := dynamic};
+        {Callback, init, 1} -> Spec#{modules := [Callback]};
+        _ -> Spec
     end;
-type_and_modules(_Pid, #{type := Type, modules := Modules}, _Config) ->
-    {Type, Modules}.
+with_modules(_Pid, Spec, _Config) ->
+    Spec.

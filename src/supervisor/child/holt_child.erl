@@ -17,7 +17,7 @@
 -export([read/2, write/5, pass/6, pass_unchanged/5]).
 -export([fold/3, seen/2, is_owner/3, is_presumed_dead/2]).
 -export([move/1, moving/2, mentions/2]).
--export([name_hash/2, names/1, own_names/1, with_names/3, has_same_names/2]).
+-export([name_hash/2, names/1, own_names/1, with_names/3, has_same_names/2, describe/4]).
 
 -export_type([child/0, state/0, move/0, restart/0, shutdown/0, options/0, refusal/0]).
 -export_type([name_hash/0, written/0]).
@@ -288,6 +288,14 @@ encoded_names(#{names := Hashes}) when is_binary(Hashes) ->
     [<<?NAMES, (byte_size(Hashes)):32, Hashes/binary>>];
 encoded_names(#{}) ->
     [].
+
+%% @doc Returns an entry of `which_children'.  Only a quarantined child needs its generated id.
+-spec describe(Id :: term(), pid() | restarting | undefined, child(), options()) -> tuple().
+describe(Id, Process, #{type := Type, modules := Modules}, #{ids := Ids}) ->
+    case Ids =:= unique orelse Process =:= undefined of
+        true -> {Id, Process, Type, Modules};
+        false -> {undefined, Process, Type, Modules}
+    end.
 
 %% @doc Returns a hash that is the same on all nodes, and fits into a small integer.
 -spec name_hash(Registry :: atom(), Key :: term()) -> name_hash().
