@@ -90,7 +90,8 @@ of_placeholder(Now) ->
 %% that is due early stores the right time.
 -spec trial_row(Stored :: binary() | none, Now :: integer()) -> {binary(), holt_store:due()}.
 trial_row(none, Now) ->
-    {holt_entity_row:encode((holt_entity_row:blank(0))#{horizon := Now}), of_placeholder(Now)};
+    Row = (holt_entity_row:blank(0))#{marks := #{blank => true, kept => Now}},
+    {holt_entity_row:encode(Row), of_placeholder(Now)};
 trial_row(Stored, Now) ->
     case holt_entity_row:decode(Stored) of
         {ok, #{horizon := Horizon} = Row} ->
