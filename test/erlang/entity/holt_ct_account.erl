@@ -2,13 +2,14 @@
 %% @doc Accounts that pay each other by casts, and the tellers of a node.
 %%
 %% Each payment has the next number from its payer to its payee, so the states show whether any was
-%% lost, doubled or overtaken.
+%% lost, doubled or overtaken.  Tellers with `{journal, File}' also give each a reference, which the
+%% payer books, and which they append to the file once the call has returned.
 -module(holt_ct_account).
 
 -behaviour(holt_entity).
 
--export([init/1, handle_call/3, handle_cast/2]).
--export([tellers/1, start_link/1, pause/1, transfers/0, audit/0]).
+-export([init/1, handle_call/3, handle_cast/2, index/1]).
+-export([tellers/1, start_link/1, pause/1, transfers/0, progress/2, states/0, booked/0, audit/0]).
 
 -define(ACCOUNTS, 40).
 -define(TELLERS, 8).
@@ -22,6 +23,8 @@ handle_call({pay, To, Amount, How}, _From, State) ->
 handle_call(get, _From, State) ->
     {reply, State, State}.
 
+pay(To, Amount, {booked, Reference}, State) ->
+    pay(To, Amount, stored, State#{booked => [Reference | maps:get(booked, State, [])]});
 pay(To, Amount, How, #{balance := Balance, sent := Sent} = State) ->
     Number = maps:get(To, Sent, 0) + 1,
     ok = cast(How, To, {credit, holt_entity:id(), Number, Amount}),
@@ -30,6 +33,8 @@ pay(To, Amount, How, #{balance := Balance, sent := Sent} = State) ->
 cast(stored, To, Credit) -> holt_entity:cast(?MODULE, To, Credit);
 cast(before_the_save, To, Credit) -> holt_outbox:send({holt_target_entity, {?MODULE, To}}, Credit).
 
+handle_cast({pay, To, Amount, How}, State) ->
+    {noreply, pay(To, Amount, How, State)};
 handle_cast({credit, From, Number, Amount}, #{balance := Balance, received := Received} = State) ->
     {Count, Sum} = maps:get(From, Received, {0, 0}),
     {noreply, State#{
@@ -37,6 +42,9 @@ handle_cast({credit, From, Number, Amount}, #{balance := Balance, received := Re
         received := Received#{From => {Count + 1, Sum + Number}},
         disorder := map_get(disorder, State) + length([x || Number =/= Count + 1])
     }}.
+
+index(#{balance := Balance}) ->
+    #{balance => Balance, is_overdrawn => Balance < 0}.
 
 tellers(How) ->
     #{id => tellers, start => {?MODULE, start_link, [How]}}.
@@ -56,7 +64,7 @@ teller(How, Name, Turn) ->
     IsPaused = ets:lookup_element(?MODULE, is_paused, 2),
     Payer = Draw(payer, ?ACCOUNTS),
     Payment = {pay, Draw(payee, ?ACCOUNTS), Draw(amount, 100), How},
-    Result = IsPaused orelse (catch holt_entity:call(?MODULE, Payer, Payment, ?RETRY)),
+    Result = IsPaused orelse (catch transfer(Payer, Payment)),
     Result =:= ok andalso Draw(stop, 200) =:= 1 andalso (catch holt_entity:stop(?MODULE, Payer)),
     ets:update_counter(?MODULE, busy, -1),
     case Result of
@@ -64,6 +72,13 @@ teller(How, Name, Turn) ->
         _PausedOrFailed -> timer:sleep(20)
     end,
     teller(How, Name, Turn + 1).
+
+transfer(Payer, {pay, To, Amount, {journal, File}}) ->
+    Reference = (os:system_time() bsl 27) + erlang:phash2({node(), self()}),
+    ok = transfer(Payer, {pay, To, Amount, {booked, Reference}}),
+    file:write_file(File, <<(integer_to_binary(Reference))/binary, ".\n">>, [append, raw]);
+transfer(Payer, Payment) ->
+    holt_entity:call(?MODULE, Payer, Payment, ?RETRY).
 
 %% Returns when no transfer is under way.
 pause(IsPaused) ->
@@ -75,9 +90,24 @@ pause(IsPaused) ->
 transfers() ->
     ets:lookup_element(?MODULE, transfers, 2).
 
-audit() ->
+%% Waits until the tellers of each node have made so many more transfers.
+progress(Nodes, More) ->
+    Goals = [{Node, holt_test:call(Node, ?MODULE, transfers, []) + More} || Node <- Nodes],
+    Reached = fun(Node, Goal) ->
+        ok = timer:sleep(20),
+        holt_test:call(Node, ?MODULE, transfers, []) >= Goal
+    end,
+    [holt_ct:wait_until(fun() -> Reached(Node, Goal) end, 90000) || {Node, Goal} <- Goals].
+
+states() ->
     Read = fun(Id) -> holt_entity:call(?MODULE, Id, get, maps:put(confirm, true, ?RETRY)) end,
-    States = maps:from_list([{Id, Read(Id)} || Id <- lists:seq(1, ?ACCOUNTS)]),
+    maps:from_list([{Id, Read(Id)} || Id <- lists:seq(1, ?ACCOUNTS)]).
+
+booked() ->
+    lists:append([Booked || #{booked := Booked} <- maps:values(states())]).
+
+audit() ->
+    States = states(),
     Sum = fun(Key) -> lists:sum([map_get(Key, State) || State <- maps:values(States)]) end,
     Pairs = [
         {From, To, maps:get(To, Sent, 0), maps:get(From, Received, {0, 0})}

@@ -10,6 +10,7 @@
 -compile([export_all, nowarn_export_all]).
 
 -import(holt_ct, [wait_until/2]).
+-import(holt_ct_account, [progress/2]).
 -import(holt_test, [call/4]).
 
 -define(A, holt_ct_account).
@@ -141,15 +142,6 @@ inject(full_restart, #{nodes := Nodes} = World) ->
 heal(Nodes) ->
     ok = holt_test:heal(),
     ready(Nodes).
-
-%% Waits until the tellers of each node have made so many more transfers.
-progress(Nodes, More) ->
-    Goals = [{Node, call(Node, ?A, transfers, []) + More} || Node <- Nodes],
-    Reached = fun(Node, Goal) ->
-        ok = timer:sleep(20),
-        call(Node, ?A, transfers, []) >= Goal
-    end,
-    [wait_until(fun() -> Reached(Node, Goal) end, ?WAIT_MS) || {Node, Goal} <- Goals].
 
 %%--------------------------------------------------------------------
 
