@@ -156,6 +156,7 @@ in(time, Ns) when Ns < 10000 -> io_lib:format("~b ns", [round(Ns)]);
 in(time, Ns) when Ns < 1000000 -> io_lib:format("~.1f us", [Ns / 1000]);
 in(time, Ns) -> io_lib:format("~.1f ms", [Ns / 1000000]);
 in(count, Count) -> io_lib:format("~b", [round(Count)]);
+in(bytes, Bytes) when Bytes >= 10000000 -> io_lib:format("~.1f MB", [Bytes / 1000000]);
 in(bytes, Bytes) -> io_lib:format("~.1f B", [Bytes * 1.0]).
 
 -spec ratio(number()) -> iodata().
