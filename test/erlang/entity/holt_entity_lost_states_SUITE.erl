@@ -21,6 +21,7 @@ all() ->
             nodes_that_stop_together_log,
             type_of_a_shell_counts,
             chosen_or_empty_map_is_quiet,
+            moved_map_is_quiet,
             sandbox_is_quiet,
             eunit_is_quiet,
             common_test_is_quiet,
@@ -65,6 +66,11 @@ chosen_or_empty_map_is_quiet(Config) ->
     [A] = start(1, #{?E => #{store => holt_store_map}, ?LOT => #{}}, Config),
     save(A, 2),
     ?assertEqual([], stop([A], Config)).
+
+moved_map_is_quiet(Config) ->
+    To = {holt_store_sqlite, #{path => proplists:get_value(log, Config) ++ ".db"}},
+    Copy = fun() -> {ok, #{?E := 1}} = holt_entity:copy_all([?E], #{to => To}) end,
+    ?assertEqual([], notices_after(Copy, Config)).
 
 sandbox_is_quiet(Config) ->
     [A] = start(1, #{?E => #{sandbox => true}}, Config),
