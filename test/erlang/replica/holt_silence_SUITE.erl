@@ -221,6 +221,9 @@ cast_in_full_connection() ->
     ok = holt_test:freeze(B),
     ok = congest(A, B),
     true = call(A, erlang, exit, [Holder, kill]),
+    %% On OTP 28 a process can lose the timeout of its `receive' in a suspension.
+    Topics = call(A, ets, match, [holt_wait, {{'$1', '$2', '_'}, Courier}]),
+    [ok = call(A, holt_wait, wake, Topic) || Topic <- Topics],
     wait_until(fun() -> not call(A, erlang, is_process_alive, [Courier]) end),
     ok = holt_test:thaw(B),
     Messages = fun() -> call(B, erlang, process_info, [Box, messages]) end,
