@@ -46,6 +46,20 @@ database_is_not_interrupted_by_new_maps_test_() ->
         run(settle(boot(database, #world{})), Rule)
     end).
 
+%% The map stalls at any point of its start, maybe with an answer that is about to be outdated.
+database_waits_for_a_map_that_is_starting_test_() ->
+    seeds(fun() ->
+        Work = fun(Name, Start) ->
+            Step = fun(_, World) ->
+                ?assert(serving(map, World) =:= [] orelse serving(database, World) =:= []),
+                act(work, Name, World)
+            end,
+            lists:foldl(Step, Start, lists:seq(1, rand:uniform(14)))
+        end,
+        Both = boot(map, boot(database, #world{is_faulty = false})),
+        assert_winner(database, settle(lists:foldl(Work, Both, [1, 2, 1, 2])))
+    end).
+
 refusal_outlasts_the_peer_and_a_restart_test() ->
     Alone = settle(stop(1, settle(boot(database, map_with_states())))),
     ?assertEqual({refused, {peer_has_map, 1}}, verdict(2, settle(act(restart, 2, Alone)))).
