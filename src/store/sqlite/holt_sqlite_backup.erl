@@ -32,7 +32,7 @@ back_up(Driver, From, To) ->
     catch
         throw:{sqlite, Why} -> {error, holt_sqlite_error:reason(From, Why)}
     after
-        file:delete(Partial)
+        _ = file:delete(Partial)
     end.
 
 -spec copy(holt_sqlite_driver:db(), empty | current, Mode :: integer(), Partial, To) ->
@@ -79,7 +79,7 @@ sync(Path, Modes) ->
     try
         value(file:sync(File))
     after
-        file:close(File)
+        _ = file:close(File)
     end.
 
 -spec value(ok | {ok, term()} | {error, atom()}) -> term().

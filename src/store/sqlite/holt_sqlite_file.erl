@@ -82,7 +82,7 @@ connect(Driver, Path, SetUp) ->
             erlang:raise(Class, Reason, Stack)
     end.
 
--spec check_directory(binary()) -> ok.
+-spec check_directory(Path :: binary()) -> ok.
 check_directory(Directory) ->
     case info(Directory) of
         {ok, #file_info{type = directory} = Info} -> check_access(Info);
