@@ -89,9 +89,12 @@ clear(#{kind := Kind} = Handle, Mark, _After) ->
 %% @doc A row that is `fenced' has come with an earlier attempt.
 -spec import(handle(), mark(), [holt_store_features:copied(), ...]) -> result(boolean()).
 import(#{kind := Kind} = Handle, Mark, Rows) ->
-    Calls = [[Key, 0, Data, Due | [Index || Index =/= none]] || {Key, Data, Due, Index} <- Rows],
+    Calls = [
+        [{Kind, Key}, 0, Data, Due | [Index || Index =/= none]]
+     || {Key, Data, Due, Index} <- Rows
+    ],
     if_marked(Handle, Mark, {ok, false}, fun(Db) ->
-        Results = [holt_sqlite_rows:save(Db, Kind, Call) || Call <- Calls],
+        Results = holt_sqlite_rows:save_all(Db, Calls),
         case [Reason || {error, Reason} <- Results, Reason =/= fenced] of
             [] -> {ok, true};
             [First | _] -> {error, First}

@@ -4,7 +4,7 @@
 %% one transaction, in which a row that breaks a unique index fails alone.
 -module(holt_sqlite_rows).
 
--export([batch/4, reindex/2, save/3, save_all/2]).
+-export([batch/4, reindex/2, save_all/2]).
 
 -import(holt_sqlite_driver, [query/3]).
 
@@ -107,10 +107,6 @@ renew(Db, Calls) ->
 -spec keys([call()]) -> [parameters()].
 keys(Calls) ->
     [[Kind, {blob, Key}] || [{Kind, Key} | _] <- Calls].
-
--spec save(db(), Kind :: binary(), call()) -> written().
-save(Db, Kind, [Key | Rest]) ->
-    hd(save_all(Db, [[{Kind, Key} | Rest]])).
 
 %% @doc Saves up to 4,096 rows in the caller's transaction.
 -spec save_all(db(), [call()]) -> [written()].
