@@ -91,7 +91,7 @@ answer(Asker, Side, Subject) ->
 of_map({closed, moved}, _Phase, _Subject) ->
     has_stopped;
 of_map(_Standing, Phase, Subject) ->
-    HasEntities = gen_server:call(Subject, may_have_entities, ?ASK_MS),
+    HasEntities = not gen_server:call(Subject, is_empty, ?ASK_MS),
     case holt_store_mix:map_stance(Phase, HasEntities, has_states(Subject)) of
         hosts -> {hosts, maps_with_states()};
         Stance -> Stance

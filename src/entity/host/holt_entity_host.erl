@@ -111,13 +111,9 @@ init(Config) ->
 handle_call({attributes, Attributes}, _From, #data{config = #{supervisor := Sup}} = Data) ->
     Result = holt_attributes:set(Sup, Attributes),
     {reply, Result, look(Data)};
-%% The look closes the gate of a refused type, so no entity starts after the answer `false'.
-handle_call(may_have_entities, _From, Data) ->
-    Next = look(Data),
-    {links, Links} = process_info(self(), links),
-    {reply, length(Links) > 1, Next};
 handle_call(drained, _From, Data) ->
     {reply, ok, look(step(drained, look(Data)))};
+%% The look closes the gate of a refused type, so no entity starts after the answer `true'.
 handle_call(is_empty, _From, Data) ->
     Next = look(Data),
     [{links, Links}, {parent, Supervisor}] = process_info(self(), [links, parent]),
