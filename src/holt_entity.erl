@@ -137,7 +137,7 @@
 %% The states that {@link migrate_all/1} has left, or the nodes that have kept it from running.
 
 -type not_copied() ::
-    {same_store | target_not_empty | other_copy | already_moved, module()}
+    {same_store | target_not_empty | other_copy | already_moved | already_copied, module()}
     | {source_incomplete | source_lost | source_changed | target_differs | interrupted, module()}
     | {older_members | silent_members, [node(), ...]}
     | {source_error | target_error, Reason :: term()}.

@@ -43,16 +43,11 @@ refused({Group, Why}, Names) ->
         key := {store_check_failed, Group, Why},
         message => [
             ["this node has failed its store check for ", holt_problem_text:instances(Names)],
-            [consequence(Why), holt_store_status:explain(Why)]
+            [", and is not ready: ", holt_store_status:explain(Why)]
         ],
         ending => ["this node's check of its store ", name(Group), " no longer finds that fault"],
         metadata => #{reason => Why}
     }.
-
-%% A node that served before a copy stays ready.
--spec consequence(Why :: term()) -> string().
-consequence(Why) when Why =:= copying; Why =:= moved -> ", and runs no such entity: ";
-consequence(_Why) -> ", and is not ready: ".
 
 %% Work sorts before checks, and has the database's own message.
 -spec down(group(), [{Source :: term(), Why :: term()}, ...]) -> holt_problems:finding().

@@ -374,12 +374,14 @@ step_one({Pid, Event}, #data{subscribers = All} = Data) when is_map_key(Pid, All
 step_one(_OfFormerSubscriber, Data) ->
     Data.
 
+%% A copy is planned, and so no problem of a node that has served until then.
 -spec report(verdict(), pid(), subscriber()) -> ok.
-report(Verdict, Pid, #{store := Store, name := Instance}) ->
+report(Verdict, Pid, #{store := Store, name := Instance, state := State}) ->
+    IsPaused = holt_store_lineage:is_paused(State),
     Hint = maps:get(other_rows_hint, holt_entity_store:features(Store), none),
     Key = {store_check, holt_entity_store:group(Store), {Pid, Hint}},
     case Verdict of
-        {refused, not_checked} -> ok = holt_conditions:release(Key);
+        {refused, Why} when Why =:= not_checked; IsPaused -> ok = holt_conditions:release(Key);
         {Fault, Reason} when Fault =/= failed -> ok = holt_conditions:hold(Key, {Instance, Reason});
         _NoFault -> ok = holt_conditions:release(Key)
     end,

@@ -56,6 +56,9 @@ note(Store, {statement, Operation, Results}) ->
     end;
 note(Store, {succeeded, Work}) ->
     holt_conditions:expire(key(Work, Store));
+%% The mark of a copy is no outage.  A node that is not connected learns of it only this way.
+note(Store, {failed, _Work, Why, _Ms}) when Why =:= copying; Why =:= moved; Why =:= incomplete ->
+    gen_server:cast(holt_entity_store:monitor(Store), doubt);
 %% The first failure is logged at once, since a script may not live until the next look.
 note(Store, {failed, Work, Reason, NextTryMs}) ->
     Before = holt_conditions:find(key(Work, Store)),

@@ -5,6 +5,8 @@ defmodule Holt.EntityCopyTest do
   @moduledoc "`Holt.Entity.copy_all/2` to and from PostgreSQL, with each driver."
   use ExUnit.Case
 
+  import ExUnit.CaptureLog
+
   alias Holt.Drivers
 
   @moduletag :capture_log
@@ -60,6 +62,15 @@ defmodule Holt.EntityCopyTest do
       assert Holt.Entity.reopen([Cart, Order]) == :ok
       assert Order.call(1, :next) == 3
     end
+  end
+
+  test "a type that is left out is logged, and serves on", %{sqlite: sqlite} do
+    deploy(Holt.Store.Map)
+    assert Order.call(1, :next) == 1
+    copy = fn type -> fn -> {:ok, _} = Holt.Entity.copy_all([type], to: sqlite.("new")) end end
+    assert capture_log(copy.(Cart)) =~ "has left #{inspect(Order)} in the old store"
+    assert Order.call(1, :next) == 2
+    refute capture_log(copy.(Order)) =~ "has left"
   end
 
   defp deploy(store) do

@@ -201,9 +201,32 @@ describe(open_target) -> "opening the target".
 -spec log_outcome(outcome(), [module()]) -> ok.
 log_outcome({ok, _Counts}, Types) ->
     Format = "holt: copy_all of ~ts: done; now deploy the nodes with the new store",
-    ?LOG_NOTICE(Format, [names(Types)], holt_log:meta());
+    ?LOG_NOTICE(Format, [names(Types)], holt_log:meta()),
+    warn_of_others(left_behind(Types));
 log_outcome({error, Why}, Types) ->
-    ?LOG_ERROR("holt: copy_all of ~ts has failed: ~ts", [names(Types), why(Why)], holt_log:meta()).
+    ?LOG_ERROR("holt: copy_all failed for ~ts: ~ts", [names(Types), why(Why)], holt_log:meta()).
+
+%% After a deploy by restart, no old node is there to refuse a type whose new store is empty.
+-spec left_behind(Moved :: [module()]) -> [module()].
+left_behind(Moved) ->
+    Stores = [
+        {Type, holt_entity_store:group(Store)}
+     || #{name := Type, store := Store} <- holt_entity_config:hosted()
+    ],
+    Sources = [Group || {Type, Group} <- Stores, lists:member(Type, Moved)],
+    Sharing = [Type || {Type, Group} <- Stores, lists:member(Group, Sources)],
+    [Type || Type <- Sharing -- Moved, holt_copy_refusal:local(Type) =/= moved].
+
+-spec warn_of_others([module()]) -> ok.
+warn_of_others([]) ->
+    ok;
+warn_of_others(Types) ->
+    ?LOG_WARNING(
+        "holt: copy_all has left ~ts in the old store; copy each type whose store the deploy "
+        "changes, or it starts without its states",
+        [names(Types)],
+        holt_log:meta()
+    ).
 
 -spec why(holt_entity:not_copied()) -> unicode:chardata().
 why({source_error, Reason}) -> ["the source: ", holt_entity_store:explain(Reason)];

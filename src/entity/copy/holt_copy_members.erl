@@ -68,11 +68,20 @@ local(drain, Type) ->
 local(Action, Type) ->
     case [Config || #{name := Name} = Config <- holt_entity_config:hosted(), Name =:= Type] of
         [#{host := Host} = Config] ->
-            _Verdict = holt_store_status:resurvey(Host),
+            Before = holt_store_status:verdict(Host),
+            ok = log_closing(Before, holt_store_status:resurvey(Host), Type),
             await(Action, Config);
         [] ->
             ok
     end.
+
+-spec log_closing(Before :: Verdict, Verdict, module()) -> ok when
+    Verdict :: holt_store_lineage:verdict().
+log_closing(passed, {refused, copying}, Type) ->
+    Format = "holt: copy_all closes the entity type ~ts on this node",
+    ?LOG_NOTICE(Format, [holt_error:name(Type)], holt_log:meta(Type, #{}));
+log_closing(_Before, _After, _Type) ->
+    ok.
 
 %% Under load the queues are never empty, so this waits only for the casts from before its start.
 -spec drain(module(), BeganMs :: integer(), Last :: holt_oldest:head()) -> ok.

@@ -41,10 +41,10 @@
 
 %% @doc Reading `versions' fails on a table that cannot store the index.
 -spec act(holt_copy_plan:action(), job()) -> job().
-act({check_empty, Type}, #{config := #{index := HasIndex}, target := Target} = Job) ->
+act({check_empty, Type, Why}, #{config := #{index := HasIndex}, target := Target} = Job) ->
     Read = map_get(HasIndex, #{true => versions, false => data}),
     First = (holt_entity_query:all(data, 1))#{read := Read},
-    expect([], answer(target, holt_entity_store:select(Target, First)), {target_not_empty, Type}),
+    expect([], answer(target, holt_entity_store:select(Target, First)), {Why, Type}),
     Job;
 act({clear, _Type, Mark}, Job) ->
     ok = analyze(source, Job),
@@ -165,8 +165,10 @@ copied(#{key := Key, data := Data, due := Due}, #{config := #{index := false}}) 
     {Key, Data, Due, none};
 copied(#{key := Key, data := Data, due := Due}, #{config := Config, target := Target}) ->
     case holt_entity_key:decode(Key) of
-        {ok, Id} -> {Key, Data, Due, holt_entity_store:index(Key, fields(Config, Id, Data), Target)};
-        error -> {Key, Data, Due, #{id => <<>>, fields => none}}
+        {ok, Id} ->
+            {Key, Data, Due, holt_entity_store:index(Key, fields(Config, Id, Data), Target)};
+        error ->
+            {Key, Data, Due, #{id => <<>>, fields => none}}
     end.
 
 %% One broken state must not keep all others from moving.

@@ -82,7 +82,7 @@ why_late(#{store := Store, host := Host} = Config) ->
         false -> not_synchronized
     end.
 
-%% @doc Returns whether no entity runs on this node, after the host has looked at its store's status.
+%% @doc Returns whether no entity runs on this node, after the host has seen its store's status.
 -spec is_empty(config()) -> boolean().
 is_empty(#{host := Host}) ->
     gen_server:call(Host, is_empty, infinity).

@@ -5,7 +5,7 @@
 %% A mark ({@link holt_copy_plan}) is a row of the kind `$holt_copies', with the type's kind as its
 %% key.  The first byte of its data is 1 if the mark bars the kind.
 %%
-%% {@link holt_postgres_sql} then issues no token for a load or a first save.  The same test in every
+%% {@link holt_postgres_sql} then issues no token for a load or a first save.  That test in every
 %% save would slow all of them down, so {@link fence/3} replaces the earlier tokens instead.  Other
 %% programs are not barred, but their writes change the {@link stamp/2}.
 -module(holt_postgres_copy).

@@ -38,7 +38,8 @@
 -type action() ::
     {swap, source | target, module(), Old :: mark(), New :: mark()}
     | {clear | fence | copy, module(), mark()}
-    | {check_empty | raise_tokens | verify | check_unchanged | count, module()}
+    | {check_empty, module(), Otherwise :: already_copied | target_not_empty}
+    | {raise_tokens | verify | check_unchanged | count, module()}
     | check_members
     | drain
     | close_members.
@@ -82,7 +83,10 @@ obstacle(Source, Target) ->
 -spec steps(copy(), [found(), ...]) -> steps().
 steps({_Id, _Node, [Leader | Others] = Types} = Copy, Found) ->
     Each = fun(Action) -> [{Action, Type} || Type <- Types] end,
-    Fresh = [{check_empty, Type} || {Type, _, Mark} <- Found, refusal(Mark) =/= incomplete],
+    Fresh = [
+        {check_empty, Type, why_not_empty(Mark)}
+     || {Type, _, Mark} <- Found, refusal(Mark) =/= incomplete
+    ],
     Taken = [{swap, target, Type, Mark, {clearing, Copy}} || {Type, _, Mark} <- Found],
     Cleared = [{clear, Type, {clearing, Copy}} || Type <- Types],
     Closing = [{swap, source, Type, Mark, {closing, Copy}} || {Type, Mark, _} <- Found],
@@ -100,6 +104,10 @@ steps({_Id, _Node, [Leader | Others] = Types} = Copy, Found) ->
         {finish, swaps(source, Others, closed, moved, Copy)},
         open_target(Copy)
     ].
+
+-spec why_not_empty(Target :: mark()) -> already_copied | target_not_empty.
+why_not_empty({copied, _}) -> already_copied;
+why_not_empty(_Mark) -> target_not_empty.
 
 -spec open_target(copy()) -> {step(), [action()]}.
 open_target({_Id, _Node, Types} = Copy) ->

@@ -132,8 +132,8 @@ grown(New, Old) ->
     [New, " / (", New, " > ", Old, ")::int"].
 
 %% `acquire' leaves out the keys without a row, and returns the token 0 for a row that is locked.
-%% Under row-level security it adds a row with the empty kind and key, and for a kind that a copy has
-%% barred, one with the empty key and the mark.
+%% Under row-level security it adds a row with the empty kind and key, and for a kind that a copy
+%% has barred, one with the empty key and the mark.
 -spec for_many(atom(), size(), Table :: binary()) -> iodata().
 for_many(acquire, Size, Table) ->
     [

@@ -140,7 +140,7 @@ moved_file_is_refused_until_reopened(Config) ->
     ?assertEqual(ok, call(C, holt_entity, reopen, [?TYPES])),
     ?assertEqual([3], add(C, ?IDS)),
     await_readiness(ok, C),
-    ?assertEqual({error, {target_not_empty, ?E}}, copy(C, table(new))).
+    ?assertEqual({error, {already_copied, ?E}}, copy(C, table(new))).
 
 refusals_and_foreign_writes(Config) ->
     #{nodes := [A]} = cluster(1, children(table(old), Config)),
@@ -154,6 +154,9 @@ refusals_and_foreign_writes(Config) ->
     ?assertEqual({error, {same_store, ?BANK}}, copy(A, table("public.old"))),
     ?assertEqual({error, {target_error, {missing_table, <<"gone">>}}}, copy(A, table(gone))),
     ?assertMatch({error, {target_error, {table_needs_version_2, _}}}, copy(A, table(holt_store))),
+    sql(Config, "INSERT INTO new (kind, key) VALUES ('holt_ct_lot', 'other')"),
+    ?assertEqual({error, {target_not_empty, ?LOT}}, copy(A, table(new))),
+    ?assertMatch([_], sql(Config, "DELETE FROM new RETURNING key")),
     Disturb = fun({Number, {Step, Table, Why}}) ->
         Copy = copy_until(Step, A, table(new)),
         assert_refused(copying, A),
@@ -169,7 +172,8 @@ refusals_and_foreign_writes(Config) ->
         {verify, "new", target_differs}
     ],
     lists:foreach(Disturb, lists:enumerate(Writes)),
-    ?assertEqual({ok, ?COUNTS}, copy(A, file(Config))).
+    ?assertEqual({ok, ?COUNTS}, copy(A, file(Config))),
+    ?assertEqual([], call(A, fun() -> holt_store_problems:find(holt_conditions:all()) end)).
 
 node_dies_during_the_copy(Config) ->
     #{nodes := [A, B, C], cluster := Cluster} = cluster(3, children(holt_store_map, Config)),

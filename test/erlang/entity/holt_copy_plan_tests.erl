@@ -196,7 +196,7 @@ execute({{clear, Type, Mark}, To}, World) ->
     if_marked(To, Type, Mark, #{}, World);
 execute({{import, Type, Mark, {Key, Value}}, To}, World) ->
     if_marked(To, Type, Mark, maps:merge(#{Key => Value}, rows(To, Type, World)), World);
-execute({{check_empty, Type}, To}, World) ->
+execute({{check_empty, Type, _Why}, To}, World) ->
     {rows(To, Type, World) =:= #{}, World};
 execute({{verify, Type}, To}, World) ->
     {rows(To, Type, World) =:= rows(source, Type, World), World};
