@@ -73,6 +73,7 @@
     last_token => fun((handle()) -> result(holt_store:token())),
     fence => fun((handle(), mark(), After :: holt_store:key()) -> result(page())),
     stamp => fun((handle(), After :: holt_store:key()) -> result(page())),
+    unique_fields => fun((handle()) -> result([Name :: binary()])),
     analyze => fun((handle()) -> ok),
 
     %% The rows are in this instance on each node, which needs no connection and has no index.

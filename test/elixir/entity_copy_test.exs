@@ -73,6 +73,29 @@ defmodule Holt.EntityCopyTest do
     refute capture_log(copy.(Order)) =~ "has left"
   end
 
+  test "a unique field that the target lacks is logged", %{db: db, sqlite: sqlite} do
+    postgres = Drivers.start(:p1_pgsql, db.port)
+    copy = fn to -> capture_log(fn -> {:ok, _} = Holt.Entity.copy_all([Cart], to: to) end) end
+    {module, options} = sqlite.("first")
+    deploy({module, [unique: [:total]] ++ options})
+    assert copy.(postgres) =~ "fields unique: total;"
+
+    index = "CREATE UNIQUE INDEX ON holt_store ((fields->>'total')) WHERE kind = '#{Cart}'"
+    {:ok, _} = :holt_ct_postgres.sql(db, index)
+    refute copy.(postgres) =~ "fields unique"
+    deploy(postgres)
+    assert copy.(sqlite.("second")) =~ "fields unique: total;"
+  end
+
+  test "a key that is reserved for its first save is no row", %{db: db, sqlite: sqlite} do
+    deploy(sqlite.("first"))
+    %{store: store} = :holt_entity_config.find(Order)
+    row = [:holt_entity_key.encode(1), 0, :holt_entity_row.placeholder(), :none]
+    assert {:ok, _} = :holt_entity_store.call_repeatedly(store, :save, row)
+    postgres = Drivers.start(:p1_pgsql, db.port)
+    assert Holt.Entity.copy_all([Order], to: postgres) == {:ok, %{Order => 0}}
+  end
+
   defp deploy(store) do
     for type <- [Cart, Order] do
       stop_supervised(type)

@@ -115,6 +115,7 @@ attempt({_Id, _Node, Types} = Copy, Jobs) ->
     try
         case holt_copy_plan:plan(Copy, [find(Type, map_get(Type, Jobs)) || Type <- Types]) of
             {ok, Steps} ->
+                ok = maps:foreach(fun warn_of_unique/2, Jobs),
                 Done = lists:foldl(fun step/2, Jobs, Steps),
                 {ok, maps:map(fun(_Type, #{states := States}) -> States end, Done)};
             {error, Obstacle} ->
@@ -227,6 +228,22 @@ warn_of_others(Types) ->
         [names(Types)],
         holt_log:meta()
     ).
+
+-spec warn_of_unique(module(), job()) -> ok.
+warn_of_unique(Type, #{config := #{index := true, features := #{unique_fields := _}}} = Job) ->
+    case use(source, unique_fields, [], Job) -- use(target, unique_fields, [], Job) of
+        [] ->
+            ok;
+        Fields ->
+            ?LOG_WARNING(
+                "holt: copy_all of ~ts: the target does not keep these fields unique: ~ts; "
+                "add their unique indexes before the deploy",
+                [holt_error:name(Type), lists:join(", ", Fields)],
+                holt_log:meta(Type, #{})
+            )
+    end;
+warn_of_unique(_Type, _Job) ->
+    ok.
 
 -spec why(holt_entity:not_copied()) -> unicode:chardata().
 why({source_error, Reason}) -> ["the source: ", holt_entity_store:explain(Reason)];

@@ -110,7 +110,9 @@ digest(Side, Verb, Job) ->
     Digest.
 
 %% Returns the digest of all rows, and the sum of the function's results.  A page may time out
-%% because its rows are much larger than the earlier ones.  A placeholder has no data.
+%% because its rows are much larger than the earlier ones.
+%%
+%% A placeholder means the same as no row.  PostgreSQL shows it without data, and other stores with.
 -spec scan(#scan{}, fun((rows()) -> Sum), Sum, job()) -> {binary(), Sum} when
     Sum :: non_neg_integer().
 scan(#scan{side = Side, limit = Limit, position = After} = Scan, Visit, Sum, Job) ->
@@ -122,7 +124,8 @@ scan(#scan{side = Side, limit = Limit, position = After} = Scan, Visit, Sum, Job
             scan(Scan#scan{limit = max(1, Limit div 8)}, Visit, Sum, Job);
         Result ->
             Page = answer(Side, Result),
-            Rows = [Row || #{data := Data} = Row <- Page, Data =/= none],
+            Placeholder = holt_entity_row:placeholder(),
+            Rows = [Row || #{data := Data} = Row <- Page, Data =/= none, Data =/= Placeholder],
             Visited = Visit(Rows),
             scan(report(advance(Page, Rows, Scan), Job), Visit, Sum + Visited, Job)
     end.

@@ -11,7 +11,7 @@
 -module(holt_postgres_copy).
 
 -export([features/0, mark/1, swap_mark/3, fence/3, stamp/2, last_token/1, barrier/1]).
--export([clear/3, import/3, raise_tokens/2, analyze/1]).
+-export([clear/3, import/3, raise_tokens/2, analyze/1, unique_fields/1]).
 
 -define(MARK_ROW, " WHERE kind = '$holt_copies' AND key = convert_to($1::text, 'UTF8')").
 
@@ -28,6 +28,7 @@ features() ->
         fence => fun ?MODULE:fence/3,
         stamp => fun ?MODULE:stamp/2,
         last_token => fun ?MODULE:last_token/1,
+        unique_fields => fun ?MODULE:unique_fields/1,
         clear => fun ?MODULE:clear/3,
         import => fun ?MODULE:import/3,
         raise_tokens => fun ?MODULE:raise_tokens/2,
@@ -79,6 +80,19 @@ stamp(#{quoted_table := Table, kind := Kind} = Handle, After) ->
         " SELECT key, (SELECT sum(writer) FROM page)::bigint FROM page ORDER BY key DESC LIMIT 1"
     ],
     page(send(Handle, Sql, [Kind, After])).
+
+%% @doc Returns the fields in the unique indexes that cover all kinds, or name this one.
+-spec unique_fields(handle()) -> result([binary()]).
+unique_fields(#{quoted_table := Table, kind := Kind} = Handle) ->
+    Sql = [
+        "SELECT (regexp_matches(pg_get_expr(indexprs, indrelid), $3, 'g'))[1] FROM pg_index",
+        " WHERE indrelid = $1::text::regclass AND indisunique AND (indpred IS NULL",
+        " OR strpos(pg_get_expr(indpred, indrelid), quote_literal($2::text)) > 0)"
+    ],
+    case send(Handle, Sql, [Table, Kind, <<"fields ->>? '([^']+)'">>]) of
+        {ok, Rows} -> {ok, lists:usort(lists:append(Rows))};
+        {error, Reason} -> {error, Reason}
+    end.
 
 %% @doc Returns the greatest token of a singleton.  Reading the sequence would need a privilege.
 -spec last_token(handle()) -> result(holt_store:token()).

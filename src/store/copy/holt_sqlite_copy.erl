@@ -7,6 +7,7 @@
 -module(holt_sqlite_copy).
 
 -export([features/0, mark/1, swap_mark/3, last_token/1, clear/3, import/3, raise_tokens/2]).
+-export([unique_fields/1]).
 
 -import(holt_sqlite_driver, [query/3]).
 
@@ -21,6 +22,7 @@ features() ->
         mark => fun ?MODULE:mark/1,
         swap_mark => fun ?MODULE:swap_mark/3,
         last_token => fun ?MODULE:last_token/1,
+        unique_fields => fun ?MODULE:unique_fields/1,
         clear => fun ?MODULE:clear/3,
         import => fun ?MODULE:import/3,
         raise_tokens => fun ?MODULE:raise_tokens/2
@@ -59,6 +61,10 @@ write_mark(Db, Kind, Mark) ->
     Sql = <<"REPLACE INTO holt_marks (kind, mark, detail) VALUES (?1, ?2, ?3)">>,
     [] = query(Db, Sql, [Kind, Barrier, {blob, term_to_binary(Mark)}]),
     ok.
+
+-spec unique_fields(handle()) -> {ok, [binary()]}.
+unique_fields(#{indexes := Indexes}) ->
+    {ok, [Field || {unique, _Kind, Field} <- Indexes]}.
 
 -spec last_token(handle()) -> result(holt_store:token()).
 last_token(Handle) ->
