@@ -211,11 +211,11 @@ handle(_Look, Data) ->
     Data.
 
 -spec notify(Subscriber :: pid(), #data{}) -> ok.
+notify(Pid, #data{health = none}) ->
+    Pid ! {?MODULE, unproven},
+    ok;
 notify(Pid, #data{health = Health}) ->
-    case Health of
-        none -> Pid ! {?MODULE, unproven};
-        _ -> Pid ! {?MODULE, holt_store_health:verdict(Health)}
-    end,
+    Pid ! {?MODULE, holt_store_health:verdict(Health)},
     ok.
 
 -spec start(Tag :: tuple(), fun(() -> term())) -> ok.

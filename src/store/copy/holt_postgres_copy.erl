@@ -148,11 +148,13 @@ import(#{quoted_table := Table, kind := Kind} = Handle, Mark, Rows) ->
     has_row(send(Handle, Sql, [Kind, encode(Mark) | lists:append(Values)])).
 
 -spec values(holt_store_features:copied()) -> [integer() | binary(), ...].
-values({Key, Data, none, Index}) -> values({Key, Data, -1, Index});
-values({Key, Data, Due, none}) -> [Key, Data, Due];
-values({Key, Data, Due, #{id := Id, fields := none}}) -> [Key, Data, Due, Id, <<>>];
-values({Key, Data, Due, #{id := Id, fields := Fields}}) ->
-    [Key, Data, Due, Id, holt_index_text:json(Fields)].
+values({Key, Data, none, Index}) -> [Key, Data, -1 | index_values(Index)];
+values({Key, Data, Due, Index}) -> [Key, Data, Due | index_values(Index)].
+
+-spec index_values(holt_store:index() | none) -> [binary()].
+index_values(none) -> [];
+index_values(#{id := Id, fields := none}) -> [Id, <<>>];
+index_values(#{id := Id, fields := Fields}) -> [Id, holt_index_text:json(Fields)].
 
 %% The lock makes a swap wait for this statement, whose snapshot would not show that swap.
 -spec with_mark(Table :: binary()) -> iodata().
