@@ -13,7 +13,7 @@
 -module(holt_entity_store).
 
 -export([open/2, for_entities/3, with_owner/2, for_copy/2, child_specs/1, replica_specs/1]).
--export([load/1, queued/3, row_bytes_max/2, offers/2, may_be_of_row/2]).
+-export([with_context/2, load/1, queued/3, row_bytes_max/2, offers/2, may_be_of_row/2]).
 -export([features/1, handle/1, has/2, use/3, use_repeatedly/3, use_locally/4]).
 -export([map/1, is_complete/1]).
 -export([call/3, call_repeatedly/3, check/3, claim/1, await_late_writes/2, release/1]).
@@ -39,6 +39,7 @@
     kind :: binary(),
     module :: module(),
     handle :: holt_store:handle(),
+    options :: map() | none,
     ms :: pos_integer(),
     writer :: atom(),
     poller :: atom(),
@@ -100,6 +101,7 @@ init(Module, Options, #{timeout := Ms, kind := Kind} = Context) ->
                 kind = Kind,
                 module = Module,
                 handle = Handle,
+                options = kept_options(Options, Features),
                 features = Features,
                 ms = Ms,
                 writer = name(Module, ".writer.", Pool),
@@ -112,6 +114,17 @@ init(Module, Options, #{timeout := Ms, kind := Kind} = Context) ->
         {error, Cause} ->
             {error, Cause}
     end.
+
+%% Those of a custom store may be large, or hold a password.
+-spec kept_options(map(), holt_store_features:features()) -> map() | none.
+kept_options(Options, #{mark := _}) -> Options;
+kept_options(_Options, _Features) -> none.
+
+%% @doc Opens the source of a copy once more, since a handle may hold the driver's time limit.
+-spec with_context(holt_store:context(), store()) -> store().
+with_context(Context, #store{module = Module, options = #{} = Options}) ->
+    {ok, Store} = init(Module, Options, Context),
+    Store.
 
 %% Entity types whose options differ only in the table use the same connections.
 -spec pool(Options :: map()) -> map().

@@ -5,12 +5,10 @@
 
 -export([run/2, reopen/1]).
 
--import(holt_copy_rows, [answer/2, use/4, fail/1]).
+-import(holt_copy_rows, [ask/2, use/4, fail/1]).
 
 -include_lib("kernel/include/logger.hrl").
 
-%% The target takes large statements, and no request waits for them.
--define(TARGET_MS, 15000).
 %% Singletons go on drawing tokens from the source until all nodes have stopped.
 -define(TOKEN_MARGIN, (1 bsl 40)).
 
@@ -49,8 +47,9 @@ reopen(Types) ->
 
 -spec reopening(config()) -> [{module(), holt_entity_store:store(), Mark, Mark}] when
     Mark :: holt_copy_plan:mark().
-reopening(#{name := Type, store := Store}) ->
-    Mark = answer(source, holt_copy_marks:settled(Type, Store)),
+reopening(#{name := Type} = Config) ->
+    Store = source(Config),
+    Mark = settled(Type, Store),
     case {Mark, holt_copy_plan:refusal(Mark)} of
         {{moved, Copy}, _} -> [{Type, Store, Mark, {reopened, Copy}}];
         {{verified, Copy}, _} -> [{Type, Store, Mark, {copied, Copy}}];
@@ -84,18 +83,26 @@ target({ok, #{to := To} = Options}) when map_size(Options) =:= 1 -> To;
 target({ok, Options}) -> throw({invalid, {unknown_option, hd(maps:keys(Options) -- [to])}});
 target({error, Cause}) -> throw({invalid, Cause}).
 
--spec job(config(), To :: term()) -> job().
-job(#{name := Type, store := Source, kind := Kind, store_ms := Ms} = Config, To) ->
-    Context = #{
+-spec source(config()) -> holt_entity_store:store().
+source(#{store := Store} = Config) ->
+    holt_entity_store:with_context(context(Config), Store).
+
+-spec context(config()) -> holt_store:context().
+context(#{name := Type, kind := Kind, store_ms := Ms} = Config) ->
+    #{
         use => entities,
         name => Type,
         kind => Kind,
-        timeout => max(Ms, ?TARGET_MS),
+        timeout => holt_copy_patience:limit_ms(Ms),
         bytes_max => map_get(state_bytes_max, Config),
         members => #{}
-    },
+    }.
+
+-spec job(config(), To :: term()) -> job().
+job(Config, To) ->
+    Source = source(Config),
     Wrong = {invalid, {bad_option, to, To, "holt's SQLite or PostgreSQL store with its options"}},
-    case holt_entity_store:open(To, Context) of
+    case holt_entity_store:open(To, context(Config)) of
         {ok, Target} ->
             case holt_entity_store:has(import, Target) of
                 true -> #{config => Config#{prefix => <<>>}, source => Source, target => Target};
@@ -128,13 +135,17 @@ attempt({_Id, _Node, Types} = Copy, Jobs) ->
 %% It would be safe to take the target from a running copy, but that one would fail.
 -spec find(module(), job()) -> holt_copy_plan:found().
 find(Type, #{source := Source, target := Target} = Job) ->
-    Mark = answer(target, holt_copy_marks:read(Target)),
+    Mark = ask(target, fun() -> holt_copy_marks:read(Target) end),
     IsTaken = Mark =/= none andalso holt_copy_marks:is_running(element(2, Mark)),
     case {is_one_store(Job), IsTaken} of
         {true, _} -> fail({same_store, Type});
         {false, true} -> fail({other_copy, Type});
-        {false, false} -> {Type, answer(source, holt_copy_marks:settled(Type, Source)), Mark}
+        {false, false} -> {Type, settled(Type, Source), Mark}
     end.
+
+-spec settled(module(), holt_entity_store:store()) -> holt_copy_plan:mark().
+settled(Type, Source) ->
+    ask(source, fun() -> holt_copy_marks:settled(Type, Source) end).
 
 %% Two options that differ may lead to the same rows.
 -spec is_one_store(job()) -> boolean().
@@ -142,10 +153,12 @@ is_one_store(#{config := #{features := #{replica := _}}}) ->
     false;
 is_one_store(#{source := Source, target := Target}) ->
     Key = erlang:md5(term_to_binary({make_ref(), os:system_time()})),
-    ok = answer(target, holt_entity_store:call_repeatedly(Target, put_probe, [Key])),
-    Found = holt_entity_store:call_repeatedly(Source, find_probe, [Key]),
-    _OkOrLeftBehind = holt_entity_store:call(Target, delete_probe, [Key]),
-    answer(source, Found).
+    ok = ask(target, fun() -> holt_entity_store:call_repeatedly(Target, put_probe, [Key]) end),
+    try
+        ask(source, fun() -> holt_entity_store:call_repeatedly(Source, find_probe, [Key]) end)
+    after
+        _OkOrLeftBehind = holt_entity_store:call(Target, delete_probe, [Key])
+    end.
 
 -spec step({holt_copy_plan:step(), [holt_copy_plan:action()]}, jobs()) -> jobs().
 step({Step, Actions}, Jobs) ->
@@ -179,7 +192,7 @@ act(OnMembers, Jobs) ->
 -spec swap(source | target, module(), holt_entity_store:store(), Mark, Mark) -> ok when
     Mark :: holt_copy_plan:mark().
 swap(Side, Type, Store, Old, New) ->
-    case answer(Side, holt_copy_marks:swap(Store, Old, New)) of
+    case ask(Side, fun() -> holt_copy_marks:swap(Store, Old, New) end) of
         true -> ok;
         false -> fail({interrupted, Type})
     end.

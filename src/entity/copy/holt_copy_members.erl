@@ -15,12 +15,14 @@
 -define(ASK_MS, 5000).
 %% One entity that hangs must not prevent the copy.
 -define(STALL_MS, 30000).
+-define(NOTICE_MARK_MS, 60000).
 
 -type action() :: check_members | drain | close_members.
+-type result() :: ok | {error, holt_entity:not_copied()}.
 
 %% @doc Returns when every member has done its part.  A drain and an eviction end by themselves, and
 %% so does the wait for a node that freezes.
--spec act(action(), [module()]) -> ok | {error, holt_entity:not_copied()}.
+-spec act(action(), [module()]) -> result().
 act(Action, Types) ->
     Members = members(Types),
     IsOlder = fun(Node) -> holt_remote:is_linked(Node) andalso holt_release:is_before(Node, 8) end,
@@ -47,33 +49,35 @@ members(Types) ->
         Sight =/= absent orelse lists:member(Node, nodes())
     ]).
 
--spec ask([{node(), module()}], action() | refresh, Ms :: non_neg_integer()) ->
-    ok | {error, holt_entity:not_copied()}.
+-spec ask([{node(), module()}], action() | refresh, Ms :: non_neg_integer()) -> result().
 ask(Members, Action, Ms) ->
     Calls = [{Node, holt_copy_members, local, [Action, Type]} || {Node, Type} <- Members],
     Answers = lists:zip(Members, holt_remote:multicall(Calls, Ms)),
     Silent = lists:usort([Node || {{Node, _Type}, {error, _}} <- Answers]),
-    case {Silent, [Type || {{_Node, Type}, {ok, open}} <- Answers]} of
+    case {Silent, [Why || {_Member, {ok, {error, Why}}} <- Answers]} of
         {[], []} -> ok;
-        {[], [Open | _]} -> {error, {interrupted, Open}};
+        {[], [First | _]} -> {error, First};
         _ -> {error, {silent_members, Silent}}
     end.
 
 %% @private
--spec local(action() | refresh, module()) -> ok | open.
+-spec local(action() | refresh, module()) -> result().
 local(check_members, _Type) ->
     ok;
 local(drain, Type) ->
     drain(Type, os:system_time(millisecond), none);
 local(Action, Type) ->
     case [Config || #{name := Name} = Config <- holt_entity_config:hosted(), Name =:= Type] of
-        [#{host := Host} = Config] ->
-            Before = holt_store_status:verdict(Host),
-            ok = log_closing(Before, holt_store_status:resurvey(Host), Type),
-            await(Action, Config);
-        [] ->
-            ok
+        [Config] -> on_host(Action, resurvey(Config), Config);
+        [] -> ok
     end.
+
+-spec resurvey(holt_entity_config:config()) -> holt_store_lineage:verdict().
+resurvey(#{name := Type, host := Host}) ->
+    Before = holt_store_status:verdict(Host),
+    After = holt_store_status:resurvey(Host),
+    ok = log_closing(Before, After, Type),
+    After.
 
 -spec log_closing(Before :: Verdict, Verdict, module()) -> ok when
     Verdict :: holt_store_lineage:verdict().
@@ -107,15 +111,34 @@ drain(Type, BeganMs, Last) ->
             drain(Type, BeganMs, Next)
     end.
 
--spec await(close_members | refresh, holt_entity_config:config()) -> ok | open.
-await(refresh, _Config) ->
+-spec on_host(action() | refresh, holt_store_lineage:verdict(), holt_entity_config:config()) ->
+    result().
+on_host(refresh, _Verdict, _Config) ->
     ok;
-await(close_members, #{host := Host} = Config) ->
+on_host(close_members, _Verdict, Config) ->
+    Late = {error, {source_error, timeout}},
+    holt_deadline:poll(fun() -> close(Config) end, holt_deadline:new(?NOTICE_MARK_MS), Late).
+
+%% A survey that a slow store fails leaves the type open, so only the mark shows a reopening.
+-spec close(holt_entity_config:config()) -> result() | again.
+close(#{name := Type, store := Store} = Config) ->
+    case await_empty(Config) =:= open andalso holt_copy_marks:check(Type, Store) of
+        false ->
+            ok;
+        ok ->
+            {error, {interrupted, Type}};
+        _ClosedOrFailed ->
+            _Verdict = resurvey(Config),
+            again
+    end.
+
+-spec await_empty(holt_entity_config:config()) -> ok | open.
+await_empty(#{host := Host} = Config) ->
     Try = fun() ->
         case {holt_store_status:verdict(Host), holt_entity_host:is_empty(Config)} of
             {{refused, _}, true} -> ok;
             {{refused, _}, false} -> again;
-            _Reopened -> open
+            _NotRefused -> open
         end
     end,
     holt_deadline:poll(Try, holt_deadline:new(holt_deadline:timeout_ms(infinity)), open).

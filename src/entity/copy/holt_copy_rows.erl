@@ -6,7 +6,7 @@
 %% copied too.  The copy leaves a digest, which a second reading of each store has to give again.
 -module(holt_copy_rows).
 
--export([act/2, use/4, answer/2, fail/1]).
+-export([act/2, use/4, ask/2, fail/1]).
 
 -export_type([job/0]).
 
@@ -44,7 +44,7 @@
 act({check_empty, Type, Why}, #{config := #{index := HasIndex}, target := Target} = Job) ->
     Read = map_get(HasIndex, #{true => versions, false => data}),
     First = (holt_entity_query:all(data, 1))#{read := Read},
-    expect([], answer(target, holt_entity_store:select(Target, First)), {Why, Type}),
+    expect([], ask(target, fun() -> holt_entity_store:select(Target, First) end), {Why, Type}),
     Job;
 act({clear, _Type, Mark}, Job) ->
     ok = analyze(source, Job),
@@ -109,25 +109,30 @@ digest(Side, Verb, Job) ->
     {Digest, 0} = scan(#scan{side = Side, verb = Verb}, fun(_Rows) -> 0 end, 0, Job),
     Digest.
 
-%% Returns the digest of all rows, and the sum of the function's results.  A page may time out
-%% because its rows are much larger than the earlier ones.
+%% Returns the digest of all rows, and the sum of the function's results.
 %%
 %% A placeholder means the same as no row.  PostgreSQL shows it without data, and other stores with.
 -spec scan(#scan{}, fun((rows()) -> Sum), Sum, job()) -> {binary(), Sum} when
     Sum :: non_neg_integer().
-scan(#scan{side = Side, limit = Limit, position = After} = Scan, Visit, Sum, Job) ->
-    Query = (holt_entity_query:all(data, Limit))#{'after' := After},
-    case holt_entity_store:select(map_get(Side, Job), Query) of
-        {ok, []} ->
+scan(#scan{side = Side, limit = Limit} = Scan, Visit, Sum, Job) ->
+    case ask(Side, fun() -> read_page(Scan, map_get(Side, Job)) end) of
+        [] ->
             {erlang:md5_final(Scan#scan.digest), Sum};
-        {error, timeout} when Limit > 1 ->
+        too_large ->
             scan(Scan#scan{limit = max(1, Limit div 8)}, Visit, Sum, Job);
-        Result ->
-            Page = answer(Side, Result),
+        Page ->
             Placeholder = holt_entity_row:placeholder(),
             Rows = [Row || #{data := Data} = Row <- Page, Data =/= none, Data =/= Placeholder],
             Visited = Visit(Rows),
             scan(report(advance(Page, Rows, Scan), Job), Visit, Sum + Visited, Job)
+    end.
+
+%% A page may time out because its rows are much larger than the earlier ones.
+-spec read_page(#scan{}, holt_entity_store:store()) -> {ok, rows() | too_large} | {error, term()}.
+read_page(#scan{limit = Limit, position = After}, Store) ->
+    case holt_entity_store:select(Store, (holt_entity_query:all(data, Limit))#{'after' := After}) of
+        {error, timeout} when Limit > 1 -> {ok, too_large};
+        Result -> Result
     end.
 
 -spec advance(Page :: rows(), WithData :: rows(), #scan{}) -> #scan{}.
@@ -202,7 +207,17 @@ write(Rows, Mark, #{config := #{name := Type}} = Job) ->
 %% @doc Returns the result of a store's feature, or ends the copy.
 -spec use(side(), Feature :: atom(), Arguments :: list(), job()) -> term().
 use(Side, Feature, Arguments, Job) ->
-    answer(Side, holt_entity_store:use_repeatedly(map_get(Side, Job), Feature, Arguments)).
+    answer(Side, try_to_use(Side, Feature, Arguments, Job)).
+
+-spec try_to_use(side(), Feature :: atom(), Arguments :: list(), job()) -> term().
+try_to_use(Side, Feature, Arguments, Job) ->
+    Use = fun() -> holt_entity_store:use_repeatedly(map_get(Side, Job), Feature, Arguments) end,
+    holt_copy_patience:repeat(Side, Use).
+
+%% @doc Like {@link use/4}, for any operation on a store.
+-spec ask(side(), Operation :: fun(() -> term())) -> term().
+ask(Side, Operation) ->
+    answer(Side, holt_copy_patience:repeat(Side, Operation)).
 
 -spec answer(side(), Result :: term()) -> term().
 answer(_Side, ok) -> ok;
