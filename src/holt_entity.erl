@@ -139,7 +139,7 @@
 -type not_copied() ::
     {same_store | target_not_empty | other_copy | already_moved | already_copied, module()}
     | {source_incomplete | source_lost | source_changed | target_differs | interrupted, module()}
-    | {older_members | silent_members, [node(), ...]}
+    | {older_members | silent_members | serving_members, [node(), ...]}
     | {source_error | target_error, Reason :: term()}.
 %% Why {@link copy_all/2} has failed. The guide "Moving to another store" says what to do.
 
@@ -536,7 +536,8 @@ copy_all(Modules, Options) ->
 %% @doc Lets these types run again on a store that {@link copy_all/2} has moved.
 %%
 %% <b>The changes made in the new store are missing here.</b> First stop every node that uses that
-%% one. Called on a node with the new store, it opens a verified copy whose source is lost.
+%% one, or the result is `{error, {serving_members, Nodes}}'. Called on a node with the new store,
+%% it opens a verified copy whose source is lost.
 -spec reopen([module(), ...]) -> ok | {error, not_copied()}.
 reopen(Modules) ->
     ?ANSWER(holt_copy:reopen(Modules), [Modules]).

@@ -574,8 +574,9 @@ defmodule Holt.Entity do
   @doc """
   Lets these types run again on a store that `copy_all/2` has moved.
 
-  **The changes made in the new store are missing here.** First stop every node that uses that one.
-  Called on a node with the new store, it opens a verified copy whose source is lost.
+  **The changes made in the new store are missing here.** First stop every node that uses that one,
+  or the result is `{:error, {:serving_members, nodes}}`. Called on a node with the new store, it
+  opens a verified copy whose source is lost.
   """
   @spec reopen([module(), ...]) :: :ok | {:error, :holt_entity.not_copied()}
   defdelegate reopen(modules), to: :holt_entity

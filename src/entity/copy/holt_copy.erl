@@ -34,11 +34,17 @@ run(Types, Options) ->
     end.
 
 %% @doc Opens the types' own stores, if a copy has left them moved, or verified but not opened.
+%%
+%% No member serves from such a store, so one that does has another.  A node that connects later is
+%% for the store check to judge.  If that refuses the reopened store, a repeat ends the refusal.
 -spec reopen(Types :: term()) -> ok | {error, holt_entity:not_copied()} | {invalid, term()}.
 reopen(Types) ->
     try
         Swaps = lists:flatmap(fun reopening/1, configs(Types)),
+        Closed = [Type || {Type, _Store, _Old, _New} <- Swaps],
+        ok = on_members(check_unused, Closed),
         _ = [swap(source, Type, Store, Old, New) || {Type, Store, Old, New} <- Swaps],
+        ok = on_members(readmit, Closed),
         holt_copy_members:refresh(Types)
     catch
         throw:{invalid, Cause} -> {invalid, Cause};
@@ -47,16 +53,21 @@ reopen(Types) ->
 
 -spec reopening(config()) -> [{module(), holt_entity_store:store(), Mark, Mark}] when
     Mark :: holt_copy_plan:mark().
-reopening(#{name := Type} = Config) ->
+reopening(#{name := Type, host := Host} = Config) ->
     Store = source(Config),
     Mark = settled(Type, Store),
     case {Mark, holt_copy_plan:refusal(Mark)} of
         {{moved, Copy}, _} -> [{Type, Store, Mark, {reopened, Copy}}];
         {{verified, Copy}, _} -> [{Type, Store, Mark, {copied, Copy}}];
+        {{reopened, _}, _} -> [{Type, Store, Mark, Mark} || is_refused(Host)];
         {_, none} -> [];
         {_, copying} -> fail({other_copy, Type});
         {_, incomplete} -> fail({source_incomplete, Type})
     end.
+
+-spec is_refused(holt_store_status:subject()) -> boolean().
+is_refused(Host) ->
+    holt_store_server:last_verdict(Host) =/= passed.
 
 %%--------------------------------------------------------------------
 %% The arguments
@@ -184,8 +195,13 @@ act({raise_tokens, Type}, Jobs) ->
 act(OnRows, Jobs) when is_tuple(OnRows) ->
     maps:update_with(element(2, OnRows), fun(Job) -> holt_copy_rows:act(OnRows, Job) end, Jobs);
 act(OnMembers, Jobs) ->
-    case holt_copy_members:act(OnMembers, maps:keys(Jobs)) of
-        ok -> Jobs;
+    ok = on_members(OnMembers, maps:keys(Jobs)),
+    Jobs.
+
+-spec on_members(holt_copy_members:action(), [module()]) -> ok.
+on_members(Action, Types) ->
+    case holt_copy_members:act(Action, Types) of
+        ok -> ok;
         {error, Why} -> fail(Why)
     end.
 

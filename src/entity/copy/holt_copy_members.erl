@@ -10,6 +10,8 @@
 %% For other nodes
 -export([local/2]).
 
+-export_type([action/0]).
+
 -include_lib("kernel/include/logger.hrl").
 
 -define(ASK_MS, 5000).
@@ -17,7 +19,7 @@
 -define(STALL_MS, 30000).
 -define(NOTICE_MARK_MS, 60000).
 
--type action() :: check_members | drain | close_members.
+-type action() :: check_members | drain | close_members | check_unused | readmit.
 -type result() :: ok | {error, holt_entity:not_copied()}.
 
 %% @doc Returns when every member has done its part.  A drain and an eviction end by themselves, and
@@ -56,9 +58,14 @@ ask(Members, Action, Ms) ->
     Silent = lists:usort([Node || {{Node, _Type}, {error, _}} <- Answers]),
     case {Silent, [Why || {_Member, {ok, {error, Why}}} <- Answers]} of
         {[], []} -> ok;
+        {[], [{serving_members, _} | _] = All} -> {error, {serving_members, serving(All)}};
         {[], [First | _]} -> {error, First};
         _ -> {error, {silent_members, Silent}}
     end.
+
+-spec serving([holt_entity:not_copied()]) -> [node()].
+serving(Errors) ->
+    lists:usort([Node || {serving_members, [Node]} <- Errors]).
 
 %% @private
 -spec local(action() | refresh, module()) -> result().
@@ -115,6 +122,19 @@ drain(Type, BeganMs, Last) ->
     result().
 on_host(refresh, _Verdict, _Config) ->
     ok;
+on_host(check_unused, {refused, Why}, _Config) when Why =/= copying, Why =/= not_checked ->
+    ok;
+on_host(check_unused, _ServingOrAboutTo, _Config) ->
+    {error, {serving_members, [node()]}};
+on_host(readmit, _Verdict, #{host := Host, store := Store}) ->
+    case holt_entity_store:has(mark, Store) andalso holt_copy_marks:read(Store) of
+        {ok, {reopened, _Copy}} ->
+            holt_store_server:inform(Host, readmit);
+        {error, Reason} ->
+            {error, {source_error, Reason}};
+        _OtherStore ->
+            ok
+    end;
 on_host(close_members, _Verdict, Config) ->
     Late = {error, {source_error, timeout}},
     holt_deadline:poll(fun() -> close(Config) end, holt_deadline:new(?NOTICE_MARK_MS), Late).

@@ -17,7 +17,8 @@
 %% has merely booted first would otherwise take the place of the cluster that serves.
 %%
 %% A refusal outlasts the peer that has caused it.  It ends when a node of the oldest lineage that
-%% is present finds the row, or when the type of that peer has been moved to another store.
+%% is present finds the row, when the type of that peer has been moved to another store, or when
+%% the user reopens this node's store.
 %%
 %% Maps merge, so they have no lineage to compare.  Between a map and a database,
 %% {@link holt_store_mix} decides.
@@ -49,7 +50,7 @@
 -type closed() :: {closed, holt_copy_plan:refusal()}.
 -type table() :: ok | {failed | unfit, Reason :: term()} | closed().
 %% `connection': a node has connected or disconnected.  `forget': it has another lineage.
-%% `doubt': a load has found the rows hidden.
+%% `doubt': a load has found the rows hidden.  `readmit': the user has chosen this node's store.
 -type event() ::
     {surveyed, table()}
     | {asked, [{node(), standing()}]}
@@ -61,6 +62,7 @@
     | promote
     | {connection | forget, node()}
     | doubt
+    | readmit
     | retry.
 
 -record(state, {
@@ -308,6 +310,13 @@ event({forget, Node}, #state{peers = Peers, tried = Tried} = State) ->
 event(doubt, #state{table = ok, needs_survey = false} = State) ->
     State#state{needs_survey = at_retry};
 event(doubt, State) ->
+    State;
+%% The node is judged like a new one, so a peer that still serves refuses it again.
+event(readmit, #state{own = {refused, _}} = State) ->
+    event(readmit, State#state{own = new, tried = []});
+event(readmit, #state{phase = {refused, _}} = State) ->
+    State#state{phase = waiting, needs_weighing = true};
+event(readmit, State) ->
     State;
 event(retry, #state{table = Table, needs_survey = Need, peers = Peers} = State) ->
     Closed = closed_maps(State),
