@@ -84,7 +84,7 @@ try_once(Target, Request, Sender) ->
 attempt(Ms, #call{target = {Kind, Address}, request = Request} = Call) ->
     case look(Call) of
         Pid when is_pid(Pid) -> send(Pid, Ms, Call);
-        wait -> await_process(Call);
+        wait -> wait_or_fail(Call);
         recalled -> {recalled, Kind:late(Address, Request)};
         Resolved -> absent(Resolved, Ms, Call)
     end.
@@ -186,6 +186,14 @@ undelivered(Result, _Call) ->
 
 %%--------------------------------------------------------------------
 %% Waiting
+
+-spec wait_or_fail(#call{}) -> result().
+wait_or_fail(#call{target = {Kind, Address} = Target, sender = Sender} = Call) ->
+    IsBehind = Kind:confirms_casts() andalso holt_backlog:standing(Target, Sender) =:= behind,
+    case IsBehind andalso Kind:behind(Address, Call#call.request, Call#call.deadline) of
+        Wait when Wait =:= false; Wait =:= wait -> await_process(Call);
+        Failure -> Failure
+    end.
 
 -spec await_process(#call{}) -> result().
 await_process(Call) ->

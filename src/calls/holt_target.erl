@@ -51,6 +51,8 @@
 -callback is_moving(Address :: term()) -> boolean().
 %% For a target that acknowledges casts: returns whether they are kept after this failure.
 -callback is_outage(Address :: term(), Why :: term()) -> boolean().
+%% For such a target: decides whether a request waits behind its sender's casts, or fails now.
+-callback behind(Address :: term(), Request :: term(), holt_deadline:deadline()) -> wait | result().
 %% Returns the instance that the target belongs to.
 -callback instance(Address :: term()) -> atom().
 %% Logs that casts were given up.
@@ -58,4 +60,4 @@
 %% For a target that acknowledges casts: logs what a stopping node gives up of one instance.
 -callback dropped_in_stop([{Address :: term(), Count :: pos_integer()}, ...], Why :: term()) -> ok.
 
--optional_callbacks([is_outage/2, dropped_in_stop/2]).
+-optional_callbacks([is_outage/2, behind/3, dropped_in_stop/2]).

@@ -11,7 +11,7 @@
 -export([assume/2, enter/3, leave/1, send_unsaved/1]).
 %% For the functions that a callback calls
 -export([current/0, cast/2, send_earlier/2, delete/0, request_id/0, alarms/0, extend_chain/3]).
--export([due_at/0]).
+-export([due_at/0, has_unsent/1]).
 %% For the dashboard
 -export([running/1]).
 
@@ -99,6 +99,17 @@ stream_address({Type, Id} = Receiver, Outbox) ->
         holt_entity_config:renamed(Other, Kind) =:= Type
     ],
     hd(Former ++ [{Receiver, holt_entity_config:kind(Type)}]).
+
+%% @doc Returns whether a request to a receiver would wait for the entity's stored casts.
+-spec has_unsent(address()) -> boolean().
+has_unsent(Receiver) ->
+    case get(?KEY) of
+        #context{run = #run{outbox = Outbox}} ->
+            {Address, _Kind} = stream_address(Receiver, Outbox),
+            holt_entity_outbox:unsent(Address, Outbox) =/= none;
+        _Outside ->
+            false
+    end.
 
 %% @doc Puts the entity's casts to a receiver ahead of a request to it.  The entity cannot wait for
 %% casts to itself.

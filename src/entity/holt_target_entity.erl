@@ -11,7 +11,7 @@
 -export([request/4, request/5, deliver/3, offer/3, return_ticket/2, abandon/2, await_exit/4]).
 -export([resolve/2, absent/4, topics/1, message/5, judge/4, late/2]).
 -export([confirms_casts/0, cast_request/2, is_moving/1, instance/1]).
--export([is_outage/2, dropped/3, dropped_in_stop/2]).
+-export([is_outage/2, behind/3, dropped/3, dropped_in_stop/2]).
 
 -export_type([options/0, receipt/0]).
 
@@ -118,9 +118,7 @@ request(Type, Id, Operation, Options, Sender) ->
                 metadata = maps:get(metadata, Options, []),
                 proxy = proxy(Sender)
             },
-            Run = fun() ->
-                holt_call:run({?MODULE, Entity}, Request, after_casts(Caller, Entity, Ms), Sender)
-            end,
+            Run = fun() -> after_casts(Caller, Entity, Request, Ms, Sender) end,
             count_failure(holt_entity_hurry:during(Entity, Caller, Sender, Run), Entity);
         {cycle, [Entity, Entity]} ->
             {exit, calling_self};
@@ -128,15 +126,19 @@ request(Type, Id, Operation, Options, Sender) ->
             {exit, {call_cycle, Path}}
     end.
 
-%% Returns the time that is left.
--spec after_casts(Caller :: address() | undefined, address(), Ms) -> Ms when
-    Ms :: non_neg_integer().
-after_casts(undefined, _Callee, Ms) ->
-    Ms;
-after_casts(_Caller, Callee, Ms) ->
+-spec after_casts(address() | undefined, address(), #request{}, non_neg_integer(), pid()) ->
+    holt_target:result().
+after_casts(undefined, Callee, Request, Ms, Sender) ->
+    holt_call:run({?MODULE, Callee}, Request, Ms, Sender);
+after_casts(_Caller, Callee, Request, Ms, Sender) ->
     Deadline = holt_deadline:new(Ms),
-    ok = holt_entity_context:send_earlier(Callee, Ms),
-    holt_deadline:left(Deadline).
+    case holt_entity_context:has_unsent(Callee) andalso behind(Callee, Request, Deadline) of
+        {exit, Why} ->
+            {exit, Why};
+        _ClearOrWait ->
+            ok = holt_entity_context:send_earlier(Callee, holt_deadline:left(Deadline)),
+            holt_call:run({?MODULE, Callee}, Request, holt_deadline:left(Deadline), Sender)
+    end.
 
 %% @doc Delivers a close, an audit or a repair.  The result has the entity's process and its reply.
 -spec deliver(address(), holt_entity_protocol:operation(), non_neg_integer()) ->
@@ -290,6 +292,13 @@ no_node(Type, #request{operation = Operation} = Request, Deadline) ->
         {none, _} -> not_activated({error, no_node_available}, Request);
         {Why, {Kind, _}} when ?ARE_CASTS(Kind) -> {pause, note({store_error, Why}, Request)};
         {Why, _} -> {done, give_up(note({store_error, Why}, Request))}
+    end.
+
+-spec behind(address(), #request{}, holt_deadline:deadline()) -> wait | holt_target:result().
+behind({Type, _Id}, Request, Deadline) ->
+    case holt_copy_refusal:everywhere(Type, Deadline) of
+        none -> wait;
+        Why -> give_up(note({store_error, Why}, Request))
     end.
 
 -spec not_activated(holt_entity_activation:failure(), #request{}) -> holt_target:step().

@@ -3,9 +3,9 @@
 %% @doc Finds out whether a copy is the reason why no member takes an entity.
 -module(holt_copy_refusal).
 
--export([find/2]).
+-export([find/2, everywhere/2]).
 %% For other nodes
--export([local/1]).
+-export([local/1, everywhere/1]).
 
 -define(ASK_MS, 1000).
 
@@ -22,19 +22,44 @@ find(Type, Deadline) ->
             ask([Node || {ok, Node} <- [holt_elsewhere:node_of(Type)]], Type, Deadline)
     end.
 
+%% @doc Like {@link find/2}, for a request that has not tried to activate its entity.  A member
+%% with the new store may take that.
+-spec everywhere(module(), holt_deadline:deadline()) -> holt_copy_plan:refusal() | none.
+everywhere(Type, Deadline) ->
+    case holt_parts:settings(Type) of
+        #{supervisor := Sup} ->
+            Members = holt_nif:children_members(Sup),
+            case [Weight || is_list(Members), {_, _, Weight, _} <- Members, Weight > 0] of
+                [] -> find(Type, Deadline);
+                [_ | _] -> none
+            end;
+        {invalid, _NotRunning} ->
+            Nodes = [Node || {ok, Node} <- [holt_elsewhere:node_of(Type)]],
+            Ms = min(?ASK_MS, holt_deadline:left(Deadline)),
+            answer(holt_remote:multicall(Nodes, holt_copy_refusal, everywhere, [Type], Ms))
+    end.
+
+%% @private
+-spec everywhere(module()) -> holt_copy_plan:refusal() | none.
+everywhere(Type) ->
+    case holt_parts:settings(Type) of
+        #{} -> everywhere(Type, holt_deadline:new(?ASK_MS));
+        {invalid, _Stopped} -> none
+    end.
+
 -spec ask([node()], module(), holt_deadline:deadline()) -> holt_copy_plan:refusal() | none.
 ask(Nodes, Type, Deadline) ->
     Ms = min(?ASK_MS, holt_deadline:left(Deadline)),
-    case holt_remote:multicall(Nodes, holt_copy_refusal, local, [Type], Ms) of
-        [{_Node, {ok, Refusal}}] -> Refusal;
-        _OlderOrSilent -> none
-    end.
+    answer(holt_remote:multicall(Nodes, holt_copy_refusal, local, [Type], Ms)).
+
+-spec answer([{node(), holt_remote:answer()}]) -> holt_copy_plan:refusal() | none.
+answer([{_Node, {ok, Refusal}}]) -> Refusal;
+answer(_OlderOrSilent) -> none.
 
 %% @private
 -spec local(module()) -> holt_copy_plan:refusal() | none.
 local(Type) ->
-    #{host := Host} = holt_entity_config:find(Type),
-    case holt_store_status:verdict(Host) of
-        {refused, Why} when Why =:= copying; Why =:= moved; Why =:= incomplete -> Why;
+    case [holt_store_status:verdict(Host) || #{host := Host} <- [holt_entity_config:find(Type)]] of
+        [{refused, Why}] when Why =:= copying; Why =:= moved; Why =:= incomplete -> Why;
         _Other -> none
     end.
