@@ -140,6 +140,7 @@
     {same_store | target_not_empty | other_copy | already_moved | already_copied, module()}
     | {source_incomplete | source_lost | source_changed | target_differs | interrupted, module()}
     | {older_members | silent_members | serving_members, [node(), ...]}
+    | {state_refused, {module(), id(), Reason :: term()}}
     | {source_error | target_error, Reason :: term()}.
 %% Why {@link copy_all/2} has failed. The guide "Moving to another store" says what to do.
 

@@ -47,6 +47,7 @@
     after_ms := non_neg_integer(),
     since => integer(),
     crowd => term(),
+    subscribers => [pid()],
     is_explained => boolean(),
     metadata => logger:metadata()
 }.
@@ -174,7 +175,10 @@ log({began, #{kind := Kind, message := Message} = Finding}) ->
     ?LOG(level(Kind), "holt: ~ts", [Message], metadata(Finding));
 log({ended, #{key := Key, ending := Ending} = Finding, Ms}) ->
     Parts = [Ending, holt_problem_text:duration(Ms), damage(Key)],
-    ?LOG_NOTICE("holt: ~ts, after ~ts~ts", Parts, metadata(Finding)).
+    case holt_store_problems:has_recovered(Finding) of
+        true -> ?LOG_NOTICE("holt: ~ts, after ~ts~ts", Parts, metadata(Finding));
+        false -> ok
+    end.
 
 -spec level(Kind :: atom()) -> logger:level().
 level(Kind) when Kind =:= store_down; Kind =:= store_check_failed -> error;

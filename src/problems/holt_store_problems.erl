@@ -3,7 +3,7 @@
 %% @doc Describes the problems of this node's stores, each once for all its types and singletons.
 -module(holt_store_problems).
 
--export([find/1, is_up/3]).
+-export([find/1, is_up/3, has_recovered/1]).
 
 %% A check also fails while a new node's pool connects.  Failed work counts at once.
 -define(CHECK_MS, 2000).
@@ -21,10 +21,24 @@ is_up(Name, Store, Conditions) ->
 find([]) ->
     [];
 find(Conditions) ->
-    Refused = [{{Group, Why}, Name} || {{store_check, Group, _}, {Name, Why}} <- Conditions],
+    Refused = [
+        {{Group, Why}, {Name, Pid}}
+     || {{store_check, Group, {Pid, _Hint}}, {Name, Why}} <- Conditions
+    ],
     Withheld = [{Group, Type} || {{withheld, Group, Type}, _Why} <- Conditions],
     each(fun refused/2, Refused) ++ each(fun down/2, failures(Conditions)) ++
         each(fun withheld/2, Withheld).
+
+%% @doc Returns false for a problem that has ended only because its subjects have stopped, or are
+%% now refused for another reason.
+-spec has_recovered(holt_problem_ledger:finding()) -> boolean().
+has_recovered(#{subscribers := Pids}) ->
+    Refused = [Pid || {{store_check, _, {Pid, _Hint}}, _} <- holt_conditions:all()],
+    lists:any(fun erlang:is_process_alive/1, Pids -- Refused);
+has_recovered(#{kind := Kind}) when Kind =:= store_down; Kind =:= not_hosting ->
+    element(1, init:get_status()) =/= stopping;
+has_recovered(_Other) ->
+    true.
 
 %% Work that fails for the reason of a failed store check is part of that problem.
 -spec failures(conditions()) -> [{group(), {Source :: term(), Why :: term()}}].
@@ -37,10 +51,12 @@ each(Describe, Pairs) ->
     Groups = maps:groups_from_list(fun({Key, _}) -> Key end, fun({_, Value}) -> Value end, Pairs),
     maps:values(maps:map(Describe, Groups)).
 
--spec refused({group(), Why :: term()}, Instances :: [atom(), ...]) -> holt_problems:finding().
-refused({Group, Why}, Names) ->
+-spec refused({group(), Why :: term()}, [{atom(), pid()}, ...]) -> holt_problems:finding().
+refused({Group, Why}, Subjects) ->
+    {Names, Pids} = lists:unzip(Subjects),
     (finding(store_check_failed, Group))#{
         key := {store_check_failed, Group, Why},
+        subscribers => Pids,
         message => [
             ["this node has failed its store check for ", holt_problem_text:instances(Names)],
             [", and is not ready: ", holt_store_status:explain(Why)]

@@ -422,7 +422,7 @@ explain({other_rows, Node}) ->
         ["this node has another database or table than ", atom_to_list(Node), ", which did not"],
         " find a row that this node had written; correct this node's database settings and restart",
         [" it; if those of ", atom_to_list(Node), " are wrong, stop it and restart this node;"],
-        [" to move the states to this node's store, run ", copy_all(), " on that node;"],
+        [" to move entities to this node's store, run ", copy_all(), " on that node;"],
         " if you have moved them yourself, set the option store_check to false"
     ];
 explain({peer_has_map, Node}) ->

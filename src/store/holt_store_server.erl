@@ -376,13 +376,18 @@ step_one(_OfFormerSubscriber, Data) ->
 
 %% A copy is planned, and so no problem of a node that has served until then.
 -spec report(verdict(), pid(), subscriber()) -> ok.
-report(Verdict, Pid, #{store := Store, name := Instance, state := State}) ->
+report(Verdict, Pid, #{store := Store, name := Instance, state := State} = Subscriber) ->
     IsPaused = holt_store_lineage:is_paused(State),
-    Hint = maps:get(other_rows_hint, holt_entity_store:features(Store), none),
-    Key = {store_check, holt_entity_store:group(Store), {Pid, Hint}},
+    Key = {store_check, holt_entity_store:group(Store), {Pid, hint(Subscriber)}},
     case Verdict of
         {refused, Why} when Why =:= not_checked; IsPaused -> ok = holt_conditions:release(Key);
         {Fault, Reason} when Fault =/= failed -> ok = holt_conditions:hold(Key, {Instance, Reason});
         _NoFault -> ok = holt_conditions:release(Key)
     end,
     report_outage(Verdict, Pid, Store).
+
+-spec hint(subscriber()) -> binary() | singleton | none.
+hint(#{supervisor := _, store := Store}) ->
+    maps:get(other_rows_hint, holt_entity_store:features(Store), none);
+hint(_Singleton) ->
+    singleton.

@@ -161,19 +161,27 @@ is_paused(Subject) ->
         none -> false
     end.
 
-%% @doc Explains the reason of a verdict.  A store may know a better fix for other rows.
+%% @doc Explains the reason of a verdict.  The fix for other rows depends on the subjects and their
+%% stores.
 -spec explain(Reason :: term()) -> unicode:chardata().
 explain(Reason) ->
-    Hints = [
-        ["this node has other rows than ", atom_to_list(Node), ": ", Hint]
-     || {{store_check, _, {_, Hint}}, {_, {other_rows, Node} = Its}} <- holt_conditions:all(),
-        Its =:= Reason,
-        Hint =/= none
-    ],
-    case Hints of
-        [Text | _] -> Text;
-        [] -> holt_entity_store:explain(Reason)
+    Conditions = holt_conditions:all(),
+    case [Hint || {{store_check, _, {_, Hint}}, {_, Its}} <- Conditions, Its =:= Reason] of
+        [] -> holt_entity_store:explain(Reason);
+        Hints -> lists:join("; ", lists:uniq([explain(Reason, One) || One <- lists:usort(Hints)]))
     end.
+
+-spec explain(Reason :: term(), Hint :: binary() | singleton | none) -> unicode:chardata().
+explain({other_rows, Node}, singleton) ->
+    [
+        ["a singleton keeps its lease in another store than on ", atom_to_list(Node)],
+        "; restart this node with the singleton's store as it is there; to change that store, or",
+        " to leave SQLite for a second machine, stop all nodes before the first new one starts"
+    ];
+explain({other_rows, Node}, Hint) when is_binary(Hint) ->
+    ["this node has other rows than ", atom_to_list(Node), ": ", Hint];
+explain(Reason, _Hint) ->
+    holt_entity_store:explain(Reason).
 
 %% @doc Like {@link verdict/1}, but waits while the first check is under way.
 -spec await_first(subject()) -> verdict().

@@ -234,7 +234,8 @@ log_outcome({ok, _Counts}, Types) ->
     ?LOG_NOTICE(Format, [names(Types)], holt_log:meta()),
     warn_of_others(left_behind(Types));
 log_outcome({error, Why}, Types) ->
-    ?LOG_ERROR("holt: copy_all failed for ~ts: ~ts", [names(Types), why(Why)], holt_log:meta()).
+    Arguments = [names(Types), why(Why, Types)],
+    ?LOG_ERROR("holt: copy_all failed for ~ts: ~ts", Arguments, holt_log:meta()).
 
 %% After a deploy by restart, no old node is there to refuse a type whose new store is empty.
 -spec left_behind(Moved :: [module()]) -> [module()].
@@ -245,7 +246,11 @@ left_behind(Moved) ->
     ],
     Sources = [Group || {Type, Group} <- Stores, lists:member(Type, Moved)],
     Sharing = [Type || {Type, Group} <- Stores, lists:member(Group, Sources)],
-    [Type || Type <- Sharing -- Moved, holt_copy_refusal:local(Type) =/= moved].
+    unmoved(Sharing -- Moved).
+
+-spec unmoved([module()]) -> [module()].
+unmoved(Types) ->
+    [Type || Type <- Types, holt_copy_refusal:local(Type) =/= moved].
 
 -spec warn_of_others([module()]) -> ok.
 warn_of_others([]) ->
@@ -274,10 +279,25 @@ warn_of_unique(Type, #{config := #{index := true, features := #{unique_fields :=
 warn_of_unique(_Type, _Job) ->
     ok.
 
--spec why(holt_entity:not_copied()) -> unicode:chardata().
-why({source_error, Reason}) -> ["the source: ", holt_entity_store:explain(Reason)];
-why({target_error, Reason}) -> ["the target: ", holt_entity_store:explain(Reason)];
-why(Other) -> [holt_error:show(Other, 20), "; see docs/guides/moving.md"].
+-spec why(holt_entity:not_copied(), [module()]) -> unicode:chardata().
+why({source_error, Reason}, _Types) ->
+    ["the source: ", holt_entity_store:explain(Reason)];
+why({target_error, Reason}, _Types) ->
+    ["the target: ", holt_entity_store:explain(Reason)];
+why({state_refused, {Type, Id, Reason}}, _Types) ->
+    [
+        ["the target refuses the entity ", holt_error:name(Type), " ", holt_error:show(Id, 10)],
+        [": ", holt_entity_store:explain(Reason), "; change its state, and repeat the call"]
+    ];
+why({already_moved, Type}, Types) ->
+    Fix =
+        case unmoved(Types) of
+            [] -> "to finish that, repeat it with the same types and target";
+            Others -> ["copy ", names(Others), " alone"]
+        end,
+    ["an earlier call has moved ", holt_error:name(Type), "; ", Fix];
+why(Other, _Types) ->
+    [holt_error:show(Other, 20), "; see docs/guides/moving.md"].
 
 -spec names([module()]) -> unicode:chardata().
 names(Types) ->

@@ -191,14 +191,27 @@ fields(Config, Id, Data) ->
 -spec write([holt_store_features:copied()], holt_copy_plan:mark(), job()) -> ok.
 write([], _Mark, _Job) ->
     ok;
-write(Rows, Mark, #{config := #{name := Type}} = Job) ->
+write(Rows, Mark, Job) ->
     case length(Rows) > 1 andalso iolist_size([Data || {_, Data, _, _} <- Rows]) > ?BYTES_MAX of
-        true ->
-            {First, Second} = lists:split(length(Rows) div 2, Rows),
-            ok = write(First, Mark, Job),
-            write(Second, Mark, Job);
-        false ->
-            expect(true, use(target, import, [Mark, Rows], Job), {interrupted, Type})
+        true -> write_halves(Rows, Mark, Job);
+        false -> written(try_to_use(target, import, [Mark, Rows], Job), Rows, Mark, Job)
+    end.
+
+-spec write_halves([holt_store_features:copied()], holt_copy_plan:mark(), job()) -> ok.
+write_halves(Rows, Mark, Job) ->
+    {First, Second} = lists:split(length(Rows) div 2, Rows),
+    ok = write(First, Mark, Job),
+    write(Second, Mark, Job).
+
+%% An error does not say which of the rows the target has refused.
+-spec written(Result :: term(), [holt_store_features:copied()], holt_copy_plan:mark(), job()) -> ok.
+written({ok, HasMark}, _Rows, _Mark, #{config := #{name := Type}}) ->
+    expect(true, HasMark, {interrupted, Type});
+written({error, Reason}, [{Key, _, _, _} | Others] = Rows, Mark, #{config := Config} = Job) ->
+    case {holt_store_error:is_of_row(Reason), Others, holt_entity_key:decode(Key)} of
+        {true, [_ | _], _} -> write_halves(Rows, Mark, Job);
+        {true, [], {ok, Id}} -> fail({state_refused, {map_get(name, Config), Id, Reason}});
+        _OfNoEntity -> fail({target_error, Reason})
     end.
 
 %%--------------------------------------------------------------------
