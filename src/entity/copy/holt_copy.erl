@@ -53,20 +53,21 @@ reopen(Types) ->
 
 -spec reopening(config()) -> [{module(), holt_entity_store:store(), Mark, Mark}] when
     Mark :: holt_copy_plan:mark().
-reopening(#{name := Type, host := Host} = Config) ->
+reopening(#{name := Type} = Config) ->
     Store = source(Config),
     Mark = settled(Type, Store),
     case {Mark, holt_copy_plan:refusal(Mark)} of
         {{moved, Copy}, _} -> [{Type, Store, Mark, {reopened, Copy}}];
         {{verified, Copy}, _} -> [{Type, Store, Mark, {copied, Copy}}];
-        {{reopened, _}, _} -> [{Type, Store, Mark, Mark} || is_refused(Host)];
+        {{reopened, _}, _} -> [{Type, Store, Mark, Mark} || is_refused(Type)];
         {_, none} -> [];
         {_, copying} -> fail({other_copy, Type});
         {_, incomplete} -> fail({source_incomplete, Type})
     end.
 
--spec is_refused(holt_store_status:subject()) -> boolean().
-is_refused(Host) ->
+-spec is_refused(module()) -> boolean().
+is_refused(Type) ->
+    #{host := Host} = holt_entity_config:find(Type),
     holt_store_server:last_verdict(Host) =/= passed.
 
 %%--------------------------------------------------------------------
@@ -154,8 +155,11 @@ find(Type, #{source := Source, target := Target} = Job) ->
         {false, false} -> {Type, settled(Type, Source), Mark}
     end.
 
+%% A map is never complete beside a node that has taken its type over, so the error names that node.
 -spec settled(module(), holt_entity_store:store()) -> holt_copy_plan:mark().
 settled(Type, Source) ->
+    IsOut = is_refused(Type) orelse unmoved([Type]) =:= [],
+    ok = on_members(check_unused, [Type || IsOut, not holt_entity_store:is_complete(Source)]),
     ask(source, fun() -> holt_copy_marks:settled(Type, Source) end).
 
 %% Two options that differ may lead to the same rows.
@@ -290,14 +294,20 @@ why({state_refused, {Type, Id, Reason}}, _Types) ->
         [": ", holt_entity_store:explain(Reason), "; change its state, and repeat the call"]
     ];
 why({already_moved, Type}, Types) ->
-    Fix =
-        case unmoved(Types) of
-            [] -> "to finish that, repeat it with the same types and target";
-            Others -> ["copy ", names(Others), " alone"]
-        end,
+    Fix = rest(Types, "to finish that, repeat it with the same types and target"),
     ["an earlier call has moved ", holt_error:name(Type), "; ", Fix];
+why({serving_members, Nodes}, Types) ->
+    Fix = rest(Types, "if the copy is unfinished, stop those nodes and repeat it"),
+    ["the new store already serves on ", holt_error:show(Nodes, 20), "; ", Fix];
 why(Other, _Types) ->
     [holt_error:show(Other, 20), "; see docs/guides/moving.md"].
+
+-spec rest([module()], Otherwise :: string()) -> unicode:chardata().
+rest(Types, Otherwise) ->
+    case unmoved(Types) of
+        Others when Others =/= [], Others =/= Types -> ["copy ", names(Others), " alone"];
+        _NoneOrAll -> Otherwise
+    end.
 
 -spec names([module()]) -> unicode:chardata().
 names(Types) ->
