@@ -16,6 +16,7 @@ defmodule Holt.EntityCopyTest do
 
     def init(_id), do: {:ok, 0}
     def handle_call({:add, count}, _from, total), do: {:reply, total + count, total + count}
+    def handle_cast({:add, count}, total), do: {:noreply, total + count}
     def index(total), do: %{total: total}
   end
 
@@ -24,6 +25,7 @@ defmodule Holt.EntityCopyTest do
 
     def init(_id), do: {:ok, 0}
     def handle_call(:next, _from, count), do: {:reply, count + 1, count + 1}
+    def handle_call({:run, fun}, _from, count), do: {:reply, fun.(), count}
   end
 
   setup_all do: %{db: Holt.TestDatabase.start()}
@@ -70,7 +72,42 @@ defmodule Holt.EntityCopyTest do
     copy = fn type -> fn -> {:ok, _} = Holt.Entity.copy_all([type], to: sqlite.("new")) end end
     assert capture_log(copy.(Cart)) =~ "has left #{inspect(Order)} in the old store"
     assert Order.call(1, :next) == 2
+
+    both = fn ->
+      assert Holt.Entity.copy_all([Cart, Order], to: sqlite.("new")) ==
+               {:error, {:already_moved, Cart}}
+    end
+
+    assert capture_log(both) =~ "copy #{inspect(Order)} alone"
     refute capture_log(copy.(Order)) =~ "has left"
+  end
+
+  test "a call does not wait behind its caller's casts to a moved type", %{sqlite: sqlite} do
+    deploy(sqlite.("first"))
+    {:ok, _} = Holt.Entity.copy_all([Cart], to: sqlite.("second"))
+
+    for run <- [& &1.(), &Order.call(1, {:run, &1}, timeout: :infinity)] do
+      run.(fn -> Cart.cast(1, {:add, 1}) end)
+      call = fn -> catch_exit(Cart.call(1, {:add, 10}, timeout: :infinity)) end
+      assert {{:store_error, :moved}, _} = run.(call)
+    end
+
+    assert Holt.Entity.reopen([Cart]) == :ok
+    :holt_ct.await_equal(2, fn -> Cart.call(1, {:add, 0}, timeout: :infinity) end)
+  end
+
+  test "a duplicate names its entity", %{db: db, sqlite: sqlite} do
+    deploy(Holt.Store.Map)
+    for id <- 1..20, do: Cart.call(id, {:add, id})
+    Cart.call(9, {:add, -2})
+    {:ok, _} = :holt_ct_postgres.sql(db, "CREATE UNIQUE INDEX ON holt_store ((fields->>'total'))")
+    {module, options} = sqlite.("new")
+
+    for to <- [{module, [unique: [:total]] ++ options}, Drivers.start(:p1_pgsql, db.port)] do
+      {result, log} = with_log(fn -> Holt.Entity.copy_all([Cart], to: to) end)
+      assert {:error, {:state_refused, {Cart, 9, _reason}}} = result
+      assert log =~ "entity #{inspect(Cart)} 9"
+    end
   end
 
   test "a unique field that the target lacks is logged", %{db: db, sqlite: sqlite} do

@@ -27,6 +27,7 @@ all() ->
         bank_moves_under_load,
         caller_dies_at_each_step,
         moved_file_is_refused_until_reopened,
+        reopen_is_refused_beside_the_new_store,
         refusals_and_foreign_writes
     ] ++
         holt_ct:extended([
@@ -35,6 +36,10 @@ all() ->
             nodes_that_join_a_closed_map_are_refused,
             verified_copy_outlasts_its_map,
             unconnected_node_cannot_write,
+            reopen_ends_a_refusal_by_the_new_store,
+            singleton_changes_its_store_later,
+            only_a_recovery_is_logged_as_one,
+            slow_stores_are_outlasted,
             older_and_frozen_members_prevent_a_copy,
             large_rows_and_repeated_statements
         ]).
@@ -137,10 +142,110 @@ moved_file_is_refused_until_reopened(Config) ->
     assert_refused(moved, C),
     await_not_ready(moved, C),
     ?assertEqual({error, {already_moved, ?BANK}}, copy(C, table(old))),
-    ?assertEqual(ok, call(C, holt_entity, reopen, [?TYPES])),
+    ?assertEqual(ok, reopen(C)),
     ?assertEqual([3], add(C, ?IDS)),
     await_readiness(ok, C),
     ?assertEqual({error, {already_copied, ?E}}, copy(C, table(new))).
+
+%% The new node boots too early, and is admitted without a restart.
+reopen_is_refused_beside_the_new_store(Config) ->
+    #{nodes := [Old], cluster := Cluster} = cluster(1, children(file(Config), Config)),
+    [1] = add(Old, ?IDS),
+    New = boot(table(new), Cluster, Config),
+    await_not_ready({other_rows, Old}, New),
+    ?assertEqual({ok, ?COUNTS}, copy(Old, table(new))),
+    await_readiness(ok, New),
+    ?assertEqual([2], add(New, ?IDS)),
+    ?assertEqual({error, {serving_members, [New]}}, reopen(Old)),
+    ?assertEqual([3], add(Old, ?IDS)),
+    ?assertEqual(#{n => 1}, call_after_cast(Old)),
+    ok = holt_test:shutdown(New),
+    await_equal(ok, fun() -> reopen(Old) end),
+    ?assertEqual([2], add(Old, ?IDS)).
+
+reopen_ends_a_refusal_by_the_new_store(Config) ->
+    GoBack = fun({From, To, Why}) ->
+        #{nodes := [First], cluster := Cluster} = cluster(1, children(From, Config)),
+        [1] = add(First, ?IDS),
+        {ok, _} = copy(First, To),
+        Old = holt_test:add_node(Cluster),
+        await_not_ready(moved, Old),
+        ok = holt_test:shutdown(First),
+        New = holt_test:add_node(Cluster, #{children => children(To, Config), connect => false}),
+        [2] = add(New, ?IDS),
+        ?assertEqual(ok, reopen(Old)),
+        true = call(Old, net_kernel, connect_node, [New]),
+        Faults = fun() -> call(Old, holt_entity_host, not_ready, []) end,
+        await_equal({no_store, ?E, {Why, New}}, fun() -> lists:keyfind(?E, 2, Faults()) end),
+        ?assertEqual({error, {serving_members, [New]}}, reopen(Old)),
+        ok = holt_test:shutdown(New),
+        await_equal(ok, fun() -> reopen(Old) end),
+        ?assertEqual([2], add(Old, ?IDS)),
+        await_readiness(ok, Old),
+        ok = holt_test:stop()
+    end,
+    GoBack({file(Config), table(new), other_rows}),
+    GoBack({holt_store_map, table(old), peer_has_database}).
+
+singleton_changes_its_store_later(Config) ->
+    Child = #{id => job, start => {gen_event, start_link, []}},
+    Children = fun(OfTypes, OfJob) ->
+        children(OfTypes, Config) ++ [holt_singleton:child_spec(#{child => Child, store => OfJob})]
+    end,
+    #{nodes := [Old], cluster := Cluster} = cluster(1, Children(file(Config), file(Config))),
+    Boot = fun(Job) -> holt_test:add_node(Cluster, #{children => Children(table(new), Job)}) end,
+    {ok, _} = copy(Old, table(new)),
+    TooEarly = Boot(table(new)),
+    await_readiness({error, [{no_store, job, {other_rows, Old}}]}, TooEarly),
+    holt_store_mix_SUITE:await_problem("^(?!.*copy_all).*singleton.*stop all nodes", TooEarly),
+    ok = holt_test:shutdown(TooEarly),
+    ok = call(Old, holt_entity, cast, [?E, 1, {add, n}]),
+    Between = Boot(file(Config)),
+    await_readiness(ok, Between),
+    [ok = holt_test:shutdown(Node) || Node <- [Old, Between]],
+    New = Boot(table(new)),
+    ?assertMatch({ok, _}, call(New, holt_singleton, await, [job, 30000])),
+    ?assertEqual([2], add(New, [1])).
+
+only_a_recovery_is_logged_as_one(Config) ->
+    #{nodes := [A], cluster := Cluster} = cluster(1, children(file(Config), Config)),
+    Copy = copy_until(verify, A, table(new)),
+    [B, C] = [holt_test:add_node(Cluster) || _ <- [1, 2]],
+    Await = fun(Reasons, Node) ->
+        await_equal(Reasons, fun() ->
+            [Why || #{key := {store_check_failed, _, Why}} <- call(Node, holt_problems, open, [])]
+        end)
+    end,
+    [ok = holt_ct_log:record(Node) || Node <- [B, C]],
+    [Await([copying], Node) || Node <- [B, C]],
+    {ok, _} = resume(Copy),
+    [Await([moved], Node) || Node <- [B, C]],
+    [ok = call(B, supervisor, terminate_child, [holt_test_app, Type]) || Type <- ?TYPES],
+    Await([], B),
+    ?assertEqual([], holt_ct_log:lines(B, "no longer finds")),
+    ok = reopen(C),
+    Await([], C),
+    ?assertMatch([_], holt_ct_log:lines(C, "no longer finds")).
+
+%% A member misses the mark, a read always takes longer than `store_ms', and a write hangs once.
+slow_stores_are_outlasted(Config) ->
+    #{nodes := [A]} = cluster(1, children(table(old), Config)),
+    [1] = add(A, ?IDS),
+    Copy = copy_until(close, A, table(new)),
+    Slow = fun(Sql, Parameters, Run) ->
+        case {re:run(Sql, "data AS mark|xmin|added AS", [{capture, first, list}]), Parameters} of
+            {{match, ["xmin"]}, [<<"holt_ct_lot">> | _]} ->
+                timer:sleep(4100);
+            {{match, [Text]}, [<<"holt_ct_entity">> | _]} when Text =/= "xmin" ->
+                [timer:sleep(infinity) || ets:insert_new(?BANK, {{hung, Text}})];
+            _Other ->
+                ok
+        end,
+        Run()
+    end,
+    ok = call(A, holt_ct_postgres, fault, [{through, Slow}]),
+    ?assertEqual({ok, ?COUNTS}, resume(Copy)),
+    ?assertMatch([_, _], call(A, ets, match, [?BANK, {{hung, '_'}}])).
 
 refusals_and_foreign_writes(Config) ->
     #{nodes := [A]} = cluster(1, children(table(old), Config)),
@@ -193,6 +298,7 @@ nodes_that_join_a_closed_map_are_refused(Config) ->
     #{nodes := [A], cluster := Cluster} = cluster(1, children(holt_store_map, Config)),
     [1] = add(A, ?IDS),
     TooEarly = boot(table(new), Cluster, Config),
+    await_not_ready({peer_has_map, A}, TooEarly),
     Caller = holt_test:add_node(Cluster, #{env => [{holt, [{hosting, false}]}]}),
     Copy = copy_until(verify, A, table(new)),
     During = holt_test:add_node(Cluster),
@@ -202,10 +308,15 @@ nodes_that_join_a_closed_map_are_refused(Config) ->
     ?assertEqual({ok, ?COUNTS}, resume(Copy)),
     await_readiness(ok, TooEarly),
     ?assertEqual([2], add(TooEarly, ?IDS)),
+    ?assertEqual({error, {serving_members, [TooEarly]}}, reopen(A)),
     ok = holt_test:shutdown(TooEarly),
     After = holt_test:add_node(Cluster),
     [assert_refused(moved, Node) || Node <- [After, Caller]],
-    await_not_ready(moved, After).
+    await_not_ready(moved, After),
+    ok = call(After, supervisor, terminate_child, [holt_test_app, ?E]),
+    [?assertExit({{store_error, moved}, _}, call_after_cast(Node)) || Node <- [Caller, After]],
+    ?assertEqual(ok, reopen(A)),
+    await_equal({ok, #{n => 2}}, fun() -> peek(A, behind) end).
 
 verified_copy_outlasts_its_map(Config) ->
     #{nodes := [A], cluster := Cluster} = cluster(1, children(holt_store_map, Config)),
@@ -218,7 +329,7 @@ verified_copy_outlasts_its_map(Config) ->
     ok = holt_test:shutdown(Empty),
     New = boot(file(Config), Cluster, Config),
     assert_refused(incomplete, New),
-    ?assertEqual(ok, call(New, holt_entity, reopen, [?TYPES])),
+    ?assertEqual(ok, reopen(New)),
     ?assertEqual([2], add(New, ?IDS)).
 
 unconnected_node_cannot_write(Config) ->
@@ -299,6 +410,15 @@ boot(Store, Cluster, Config) ->
 
 copy(Node, To) ->
     call(Node, holt_entity, copy_all, [?TYPES, #{to => To}]).
+
+reopen(Node) ->
+    call(Node, holt_entity, reopen, [?TYPES]).
+
+call_after_cast(Node) ->
+    call(Node, fun() ->
+        ok = holt_entity:cast(?E, behind, {add, n}),
+        holt_entity:call(?E, behind, get, infinity)
+    end).
 
 %% Starts a copy, and returns when it waits before a step.  A filter runs in the process that logs.
 copy_until(Step, Node, To) ->
