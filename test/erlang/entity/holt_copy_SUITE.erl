@@ -382,7 +382,11 @@ large_rows_and_repeated_statements(Config) ->
     await_readiness(ok, New),
     ok = call(New, holt_entity, delete, [?E, 1]),
     ok = call(A, fun() ->
-        Late = fun({_, Sql, Parameters}) -> {ok, _} = holt_ct_postgres:query(Sql, Parameters) end,
+        %% A read changes nothing, and may be a page that was too large for the driver's timeout.
+        Late = fun
+            ({_, <<"SELECT key", _/binary>>, _Parameters}) -> ok;
+            ({_, Sql, Parameters}) -> {ok, _} = holt_ct_postgres:query(Sql, Parameters)
+        end,
         lists:foreach(Late, lists:sort(ets:match_object(?BANK, {{sent, '_'}, '_', '_'})))
     end),
     ?assertEqual(2499, call(New, holt_entity, count, [?E])),

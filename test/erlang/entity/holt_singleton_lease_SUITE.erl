@@ -90,7 +90,11 @@ take_turns() ->
     {ok, _} = holt_singleton:await(holder, 10000),
     _ = Start(hanging, ?HOUR_MS),
     Hanging = attempt(hanging),
-    [{_, Queue, _, _}] = supervisor:which_children(holt_writer_sup),
+    [Queue] = [
+        Pid
+     || {_, Pid, _, _} <- supervisor:which_children(holt_writer_sup),
+        {holt_singleton_queue, init, _} <- [proc_lib:initial_call(Pid)]
+    ],
     Enqueue = fun({Id, Place}) ->
         Singleton = Start(Id, 1000),
         wait_until(fun() -> length(sys:get_state(Queue)) =:= Place end),
