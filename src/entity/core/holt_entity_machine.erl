@@ -369,8 +369,11 @@ expired(_Kind, #machine{phase = {stopping, _}} = Machine) ->
     Machine;
 %% During a wait the timer has overtaken the mailbox.  If its callback joined the agenda, that one's
 %% wait could take the next timer, and the agenda would never end.
-expired(Kind, #machine{waits = Waits} = Machine) when
-    Waits =/= none, Kind =:= alarm orelse Kind =:= timeout
+%%
+%% A request that has given up its place to wait for room asks for another after any event.  A timer
+%% that was only set again would keep causing that, without ever reaching its callback.
+expired(Kind, #machine{waits = Waits, parking = Parking} = Machine) when
+    Waits =/= none, Kind =:= alarm orelse Kind =:= timeout, Waits =/= room orelse Parking =:= unused
 ->
     append({rearm, Kind}, Machine);
 expired(alarm, Machine) ->
@@ -477,13 +480,8 @@ work({fail, Why, Request}, Machine) ->
     failed(Why, Request, Machine);
 work({rearm, Kind}, #machine{timers = Timers} = Machine) when is_map_key(Kind, Timers) ->
     Machine;
-%% An alarm that is set aside stands for all.  If it has to wait for room, the timer would keep
-%% ending that wait.
 work({rearm, Kind}, Machine) ->
-    case Kind =:= alarm andalso holt_entity_parking:has_alarm(Machine) of
-        true -> Machine;
-        false -> holt_entity_effects:set_timer(Kind, 0, Machine)
-    end;
+    holt_entity_effects:set_timer(Kind, 0, Machine);
 work(started, Machine) ->
     holt_entity_effects:cancel_timer(timeout, Machine#machine{phase = running});
 work(Task, #machine{phase = {stopping, Reason}} = Machine) ->

@@ -11,7 +11,7 @@
 -module(holt_entity_parking).
 
 -export([may_run/2, park/2, next/2, granted/1, hurry/2, release/1, leave/1]).
--export([queue_is_long/1, has_alarm/1, keeps_active/1, deliveries/1]).
+-export([queue_is_long/1, keeps_active/1, deliveries/1]).
 
 -export_type([parking/0, waiting/0]).
 
@@ -142,10 +142,6 @@ queue_is_long(#machine{parking = #parking{place = asked} = Parking} = Machine) -
     Machine#machine{parking = Parking#parking{is_far_back = true}};
 queue_is_long(Machine) ->
     Machine.
-
--spec has_alarm(#machine{}) -> boolean().
-has_alarm(#machine{parking = #parking{has_alarm = HasAlarm}}) -> HasAlarm;
-has_alarm(_Machine) -> false.
 
 %% @doc Returns whether the entity has to stay active for its turn.  If only an alarm waits far
 %% back, the poller wakes it again when there is room.
