@@ -75,9 +75,23 @@ defmodule Holt.GuideTest do
   end
 
   @tag :extended
+  test "the supervisor guide's room fails over when its node is killed" do
+    %{nodes: [a, b] = nodes} = start_shells(connect: false)
+    [tree, room, use | _] = blocks("docs/guides/supervisor.md")
+    for node <- nodes, block <- [room, tree], do: paste(node, block.code)
+    assert paste(a, "Node.connect(#{inspect(b)})") == true
+    :ok = Holt.Test.await_in_sync(MyApp.Rooms, 20_000)
+
+    host = paste(a, use.code)
+    [survivor] = nodes -- [host]
+    :ok = Holt.Test.kill(host)
+    await_shown_result(survivor, "MyApp.Room.where(1) #=> #{inspect(survivor)}")
+  end
+
+  @tag :extended
   test "the supervisor guide's cart keeps its items when its node is killed" do
     %{nodes: [a, _] = nodes} = start_shells([])
-    [tree, cart, use | _] = blocks("docs/guides/supervisor.md")
+    [tree, cart, use] = Enum.filter(blocks("docs/guides/supervisor.md"), &(&1.code =~ "Shop."))
     for node <- nodes, block <- [cart, tree], do: paste(node, block.code)
     assert paste(a, use.code) == [:tea]
     :ok = Holt.Test.await_in_sync(Shop.State, 20_000)
