@@ -125,7 +125,8 @@ uninstall(Node) ->
 page() ->
     Root = filename:join(filename:dirname(?FILE), "../../.."),
     {ok, Page} = file:read_file(filename:join([Root, "docs", "reference", "observability.md"])),
-    unicode:characters_to_list(Page).
+    {ok, Counters} = file:read_file(filename:join([Root, "docs", "internals", "counters.md"])),
+    unicode:characters_to_list([Page, "\n", Counters]).
 
 %% @doc Returns the rows of all tables with this first column, as lists of cells.  A row that lists
 %% several events or metrics becomes one row for each, and an event gets all its metadata.
