@@ -9,6 +9,7 @@ renamed = %{
   "examples/README.md" => "examples.md",
   "bench/README.md" => "benchmarks.md",
   "docs/reference/entities.md" => "entity-reference.md",
+  "docs/internals/entities.md" => "how-entities-work.md",
   "docs/internals/testing.md" => "how-holt-is-tested.md"
 }
 
@@ -16,7 +17,7 @@ renamed = %{
 [_, table] = String.split(File.read!("README.md"), "\n## Documentation\n")
 
 listed =
-  for [_, topic, cell] <- Regex.scan(~r/^\| (\w+) \| (.*) \|$/m, table),
+  for [_, topic, cell] <- Regex.scan(~r/^\| ([^|]+) \| (.*) \|$/m, table),
       [_, page] <- Regex.scan(~r/\]\(([^)#]+)/, cell),
       do: {topic, page}
 

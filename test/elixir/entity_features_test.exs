@@ -7,7 +7,7 @@ defmodule Holt.EntityFeaturesTest do
 
   import Holt.Manual
 
-  @guide "docs/guides/entities.md"
+  @guide "docs/guides/recipes.md"
 
   defmodule Timer do
     use Holt.Entity, settle_ms: 1, concurrency: 1

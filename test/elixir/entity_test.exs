@@ -17,6 +17,7 @@ defmodule Holt.EntityTest do
   import Holt.Manual
 
   @guide "docs/guides/entities.md"
+  @recipes "docs/guides/recipes.md"
   @reference "docs/reference/entities.md"
   @singletons "docs/guides/singletons.md"
 
@@ -165,7 +166,7 @@ defmodule Holt.EntityTest do
 
   @tag :capture_log
   test "the guide's commands remove a stuck cast" do
-    [%{code: commands}] = blocks(@guide, "stuck")
+    [%{code: commands}] = blocks(@recipes, "stuck")
 
     Code.eval_string("""
     defmodule MyApp.Payer do
@@ -191,7 +192,7 @@ defmodule Holt.EntityTest do
     {:ok, _} =
       :holt_ct_postgres.sql(db, "CREATE TABLE credits (request_id text UNIQUE, amount bigint)")
 
-    [%{code: handler}] = blocks(@guide, "request_id")
+    [%{code: handler}] = blocks(@recipes, "request_id")
 
     Code.eval_string("""
     defmodule MyApp.Wallet do

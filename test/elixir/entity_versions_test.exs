@@ -96,7 +96,7 @@ defmodule Holt.EntityVersionsTest do
   end
 
   defp snippets(name) do
-    for %{code: code} <- Manual.blocks("docs/guides/entities.md", name),
+    for %{code: code} <- Manual.blocks("docs/guides/recipes.md", name),
         do: String.replace(code, "MyApp", inspect(__MODULE__))
   end
 

@@ -98,16 +98,17 @@ defmodule Holt.ManualTest do
   test "the site's sidebar follows the README" do
     site = site()
     assert Enum.map(site[:extras], &title/1) == Enum.map(["README.md" | listed_pages()], &title/1)
-    assert ["Guides", "Production" | _] = Enum.map(site[:groups_for_extras], &elem(&1, 0))
+    parts = for {group, _} <- site[:groups_for_extras], do: hd(String.split(group, ":"))
+    assert Enum.dedup(parts) == ["Start", "Look up", "For maintainers"]
     assert Enum.flat_map(site[:groups_for_extras], &elem(&1, 1)) == tl(site[:extras])
   end
 
   test "no anchor is dead on the site" do
     pages = site()[:extras]
     links = for page <- pages, link <- links(page), link =~ "#", do: {page, link}
-    assert Enum.any?(links, fn {_page, link} -> link == "entities.md#change-the-state-s-shape" end)
+    assert Enum.any?(links, fn {_page, link} -> link == "recipes.md#change-the-state-s-shape" end)
     assert Enum.filter(links, fn {_page, link} -> dead_on_site?(pages, link) end) == []
-    assert dead_on_site?(pages, "entities.md#change-the-states-shape")
+    assert dead_on_site?(pages, "recipes.md#change-the-states-shape")
   end
 
   test "the API reference links to the right pages and anchors, on GitHub and on the site" do
