@@ -48,17 +48,19 @@
 %% == Invalid rows ==
 %%
 %% If a write fails because of the row's own data, return `{error, {invalid_row, Detail}}' or
-%% PostgreSQL's error. That ends a call's `retry' and drops an ordinary cast. After any other error
-%% those are repeated, but casts only for five minutes if it is `rejected' and the checks pass.
+%% PostgreSQL's error. That ends a call's `retry' and drops an ordinary cast. After any other error,
+%% holt repeats both. It gives up on a cast after five minutes if `classify/2' returns `rejected'
+%% while the store passes its health checks.
 %%
-%% After PostgreSQL's error, holt saves the row without the change. If that fails with the same
-%% code, and no other entity's save succeeds, the store has an outage and casts wait.
+%% To tell an invalid row from an outage after a PostgreSQL error, holt saves the row again without
+%% the change. If that fails with the same code, and no other entity's save succeeds, the store has
+%% an outage and casts wait.
 %%
 %% == Health checks ==
 %%
 %% holt checks that a node can write by acquiring the id `$holt_check', which has no state. A store
 %% that answers `due/4' may refuse that id, with an exception or an error that is not `transient'.
-%% The node is then ready, and is judged by `due/4' and by the writes of its entities.
+%% The node is then ready, and holt uses `due/4' and the entities' writes as its health check.
 %%
 %% == Callbacks for the store check ==
 %%

@@ -6,7 +6,8 @@
 %% counts only while no other node has the map. An activation waits until its node has the entity's
 %% last save, however far that node lags. The state survives the crash of one node at a time and
 %% rolling deploys. A netsplit or a frozen node can lose acknowledged changes, and stopping all
-%% nodes loses everything; use {@link holt_store_postgres} where that matters.
+%% nodes loses everything; use {@link holt_store_sqlite} or {@link holt_store_postgres} where that
+%% matters.
 %%
 %% When nodes that were not connected have each created a state for one id, the state created first
 %% stays, unless it was deleted. The changes to the other are discarded, logged and counted.

@@ -32,7 +32,7 @@ defmodule Holt.Migration do
     * `:timeout` - the milliseconds after which the function raises instead of trying again.
       Defaults to `:infinity`.
 
-  Neither time limits your own statements, or an index build that has begun.
+  Neither timeout applies to your own statements, or to an index build that has begun.
   """
 
   @compile {:no_warn_undefined, Ecto.Migration}

@@ -16,11 +16,13 @@ defmodule Holt.Store do
   With the callbacks of `Holt.Store.Check`, holt refuses a node whose rows differ from its peers'.
 
   If a write fails because of the row's own data, return `{:error, {:invalid_row, detail}}` or
-  PostgreSQL's error. That ends a call's `retry` and drops an ordinary cast. After any other error
-  those are repeated, but casts only for five minutes if it is `:rejected` and the checks pass.
+  PostgreSQL's error. That ends a call's `retry` and drops an ordinary cast. After any other error,
+  holt repeats both. It gives up on a cast after five minutes if `c:classify/2` returns `:rejected`
+  while the store passes its health checks.
 
-  After PostgreSQL's error, holt saves the row without the change. If that fails with the same
-  code, and no other entity's save succeeds, the store has an outage and casts wait.
+  To tell an invalid row from an outage after a PostgreSQL error, holt saves the row again without
+  the change. If that fails with the same code, and no other entity's save succeeds, the store has
+  an outage and casts wait.
 
   An entity type with `index: true` also needs the callbacks of `Holt.Store.Index`.
   """
@@ -46,7 +48,7 @@ defmodule Holt.Store do
 
   holt checks that a node can write by acquiring the id `:"$holt_check"`, which has no row. A store
   that answers `c:due/4` may refuse that id, with an exception or an error that is not `:transient`.
-  The node is then ready, and is judged by `c:due/4` and by the writes of its entities.
+  The node is then ready, and holt uses `c:due/4` and the entities' writes as its health check.
   """
   @callback acquire(handle(), key(), lease_ms :: pos_integer() | :none) ::
               {:ok, token(), binary() | :none} | {:error, term()}

@@ -178,8 +178,8 @@ defmodule Holt.Test do
   Starts a registry with a unique name that stops when the caller exits, and returns the name.
 
   The argument is a prefix for the name, or registry options that include one. The registry runs on
-  all nodes and daemons of the clusters that the caller owns or that have no owner. Daemons restart
-  to hold it. Without such a cluster, it runs on this node.
+  all nodes and daemons of the clusters that the caller owns or that have no owner. Daemons are
+  restarted with the new registry. Without such a cluster, it runs on this node.
 
   ## Examples
 

@@ -8,8 +8,8 @@ defmodule Holt.Store.Index do
   """
 
   @doc """
-  Is `c:Holt.Store.save/5` that stores an index in the same write. That callback must leave a stored
-  index as it is. A `c:Holt.Store.batch/3` may have calls of both.
+  Saves as `c:Holt.Store.save/5` does, and stores an index in the same write. `c:Holt.Store.save/5`
+  must leave a stored index as it is. A `c:Holt.Store.batch/3` may have calls of both.
   """
   @callback save(
               Holt.Store.handle(),

@@ -4,9 +4,10 @@ defmodule Holt.Store.Map do
   Stores entities in a replicated map. This is the default store, and it takes no options.
 
   Every node of the entity type holds all states in memory. A save returns once a second member has
-  it, or at once on a node that is alone. The state survives the crash of one node at a time and
-  rolling deploys. A netsplit or a frozen node can lose acknowledged changes, and stopping all nodes
-  loses everything; use `Holt.Store.Postgres` where that matters.
+  it, or at once on a node that is alone or whose peers are still receiving the map. The state
+  survives the crash of one node at a time and rolling deploys. A netsplit or a frozen node can lose
+  acknowledged changes, and stopping all nodes loses everything; use `Holt.Store.SQLite` or
+  `Holt.Store.Postgres` where that matters.
 
   When nodes that were not connected have each created a state for one id, the state created first
   stays, unless it was deleted. The changes to the other are discarded, logged and counted.
