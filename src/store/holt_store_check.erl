@@ -72,6 +72,7 @@ each(Run, Group, IfFailed) ->
 -spec unless_closed(Table, subscriber()) -> Table when Table :: holt_store_lineage:table().
 unless_closed(ok, #{supervisor := _, name := Type, store := Store}) ->
     case holt_copy_marks:check(Type, Store) of
+        {error, invalid_mark} -> {unfit, invalid_mark};
         {error, Reason} -> {failed, Reason};
         OpenOrClosed -> OpenOrClosed
     end;

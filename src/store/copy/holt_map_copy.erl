@@ -53,11 +53,7 @@ swap_mark(#{name := Map, timeout := Ms}, Old, New) ->
 -spec write(Map :: atom(), mark(), Ms :: pos_integer()) -> {ok, true} | {error, term()}.
 write(Map, Mark, Ms) ->
     ok = holt_store_map_clock:put(Map, ?KEY, Mark),
-    Seq = holt_store_map_copies:fence(Map),
-    Try = fun() ->
-        case holt_nif:acks(Map, Seq) of
-            {Members, Members} -> {ok, true};
-            _Fewer -> again
-        end
-    end,
-    holt_deadline:poll(Try, holt_deadline:new(Ms), {error, timeout}).
+    case holt_replica:await_acks(Map, holt_store_map_copies:fence(Map), all, Ms) of
+        ok -> {ok, true};
+        {error, Reason} -> {error, Reason}
+    end.

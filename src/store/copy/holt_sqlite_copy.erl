@@ -30,25 +30,27 @@ features() ->
 
 -spec mark(handle()) -> result(mark()).
 mark(#{kind := Kind} = Handle) ->
-    holt_sqlite_connection:run(Handle, read, fun(Db) -> {ok, read_mark(Db, Kind)} end).
+    holt_sqlite_connection:run(Handle, read, fun(Db) -> read_mark(Db, Kind) end).
 
 -spec swap_mark(handle(), Old :: mark(), New :: mark()) -> result(boolean()).
 swap_mark(#{kind := Kind} = Handle, Old, New) ->
     holt_sqlite_connection:run(Handle, write, fun(Db) ->
         case read_mark(Db, Kind) of
-            Old ->
+            {ok, Old} ->
                 ok = write_mark(Db, Kind, New),
                 {ok, true};
-            Other ->
-                {ok, Other =:= New}
+            {ok, Other} ->
+                {ok, Other =:= New};
+            {error, Reason} ->
+                {error, Reason}
         end
     end).
 
--spec read_mark(db(), Kind :: binary()) -> mark().
+-spec read_mark(db(), Kind :: binary()) -> result(mark()).
 read_mark(Db, Kind) ->
     case query(Db, <<"SELECT detail FROM holt_marks WHERE kind = ?1">>, [Kind]) of
-        [] -> none;
-        [[Bytes]] -> binary_to_term(Bytes)
+        [] -> {ok, none};
+        [[Bytes]] -> holt_copy_codec:decode(Bytes)
     end.
 
 -spec write_mark(db(), Kind :: binary(), mark()) -> ok.
@@ -59,7 +61,7 @@ write_mark(Db, Kind, Mark) ->
             Why -> atom_to_binary(Why)
         end,
     Sql = <<"REPLACE INTO holt_marks (kind, mark, detail) VALUES (?1, ?2, ?3)">>,
-    [] = query(Db, Sql, [Kind, Barrier, {blob, term_to_binary(Mark)}]),
+    [] = query(Db, Sql, [Kind, Barrier, {blob, holt_copy_codec:encode(Mark)}]),
     ok.
 
 -spec unique_fields(handle()) -> {ok, [binary()]}.
@@ -113,7 +115,7 @@ import(#{kind := Kind} = Handle, Mark, Rows) ->
 if_marked(#{kind := Kind} = Handle, Mark, Otherwise, Write) ->
     holt_sqlite_connection:run(Handle, write, fun(Db) ->
         case read_mark(Db, Kind) of
-            Mark ->
+            {ok, Mark} ->
                 ok = write_mark(Db, Kind, none),
                 Result = Write(Db),
                 ok = write_mark(Db, Kind, Mark),

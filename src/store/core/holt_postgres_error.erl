@@ -20,6 +20,8 @@
 -spec classify(Reason :: term()) -> holt_store:error_class().
 classify(row_trigger) ->
     rejected;
+classify(invalid_mark) ->
+    rejected;
 classify(Barrier) when Barrier =:= copying; Barrier =:= moved; Barrier =:= incomplete ->
     rejected;
 classify(locked) ->

@@ -51,6 +51,7 @@ classify({sqlite, #{reason := Message}}) when is_binary(Message) -> unknown;
 classify({sqlite, #{reason := {exception, _}}}) -> unknown;
 classify({sqlite, _Other}) -> rejected;
 classify(Mark) when Mark =:= copying; Mark =:= moved; Mark =:= incomplete -> rejected;
+classify(invalid_mark) -> rejected;
 classify({invalid_row, _Detail}) -> rejected;
 classify(_Other) -> unknown.
 

@@ -33,6 +33,7 @@ all() ->
         holt_ct:extended([
             caller_dies_at_each_step_with_two_databases,
             node_dies_during_the_copy,
+            unknown_mark_keeps_the_store_closed,
             nodes_that_join_a_closed_map_are_refused,
             verified_copy_outlasts_its_map,
             unconnected_node_cannot_write,
@@ -146,6 +147,23 @@ moved_file_is_refused_until_reopened(Config) ->
     ?assertEqual([3], add(C, ?IDS)),
     await_readiness(ok, C),
     ?assertEqual({error, {already_copied, ?E}}, copy(C, table(new))).
+
+unknown_mark_keeps_the_store_closed(Config) ->
+    #{nodes := [A], cluster := Cluster} = cluster(1, children(file(Config), Config)),
+    [1] = add(A, ?IDS),
+    {ok, _} = copy(A, table(new)),
+    ok = holt_test:shutdown(A),
+    Later = binary:encode_hex(term_to_binary({archived, {<<"id">>, A, ?TYPES}})),
+    sql(Config, ["UPDATE new SET data = '\\x01", Later, "' WHERE kind = '$holt_copies'"]),
+    Path = list_to_binary(proplists:get_value(file, Config)),
+    holt_ct_sqlite:sql(Path, "UPDATE holt_marks SET mark = 'other', detail = x'83'"),
+    Try = fun(Store) ->
+        Node = boot(Store, Cluster, Config),
+        await_not_ready(invalid_mark, Node),
+        assert_refused(invalid_mark, Node),
+        ok = holt_test:kill(Node)
+    end,
+    lists:foreach(Try, [file(Config), table(new)]).
 
 %% The new node boots too early, and is admitted without a restart.
 reopen_is_refused_beside_the_new_store(Config) ->
