@@ -53,7 +53,7 @@ newcomer_never_passes_beside_a_peer_with_other_rows_test_() ->
         Joined = boot(1, copy, true, boot(2, copy, true, settle(boot(9, main, true, #{})))),
         Step = fun(_, World) ->
             ?assertEqual([9], having(passed, World)),
-            act(pick([work, work, retry]), pick([1, 2, 9]), World)
+            act(pick([work, work, work, retry, readmit]), pick([1, 2, 9]), World)
         end,
         ?assertEqual([1, 2], having(refused, settle(lists:foldl(Step, Joined, lists:seq(1, 60)))))
     end).
@@ -110,7 +110,7 @@ seeds(Run) ->
     {timeout, 120, fun() -> lists:foreach(Try, lists:seq(1, ?SEEDS)) end}.
 
 run(Start, Dbs, Rule) ->
-    Actions = [connect, disconnect, outage, restart, call, doubt, retry, retry],
+    Actions = [connect, disconnect, outage, restart, call, doubt, readmit, retry, retry],
     Step = fun(Time, World) ->
         ok = Rule(World),
         Names = maps:keys(World),
@@ -158,9 +158,9 @@ act(disconnect, Name, #node{inbox = Inbox} = Node, World) ->
     (notify(peers(Name, World), Name, World))#{Name := Alone};
 act(call, Name, _Node, World) ->
     step(called, Name, World);
-act(doubt, Name, #node{answer = none}, World) ->
-    step(doubt, Name, World);
-act(doubt, _Name, _Busy, World) ->
+act(Event, Name, #node{answer = none}, World) when Event =:= doubt; Event =:= readmit ->
+    step(Event, Name, World);
+act(Event, _Name, _Busy, World) when Event =:= doubt; Event =:= readmit ->
     World;
 act(restart, Name, #node{state = State} = Node, World) ->
     Kept = holt_store_lineage:lasting_verdict(State),
