@@ -24,6 +24,7 @@ all() ->
     [
         format_1_opens,
         bad_files_stay_as_they_are,
+        damage_in_a_large_file_ends_all_writes,
         missing_directory_is_awaited,
         last_user_closes_the_file,
         moved_file_takes_no_write,
@@ -36,6 +37,7 @@ all() ->
         backup_is_a_snapshot,
         wrong_use_is_explained,
         two_os_processes_lose_nothing_in_a_kill,
+        migration_sees_another_os_process,
         full_disk_is_an_outage
         | holt_ct:extended([node_with_another_file_is_refused, missing_driver_is_named])
     ].
@@ -86,6 +88,22 @@ bad_files_stay_as_they_are(Config) ->
         ?assertEqual({Why, true}, {Why, Before =:= file:read_file(Path)})
     end,
     lists:foreach(Try, Spoilers).
+
+%% The file is too large for a check of all its pages when it is opened.
+damage_in_a_large_file_ends_all_writes(Config) ->
+    Path = fixture(Config),
+    sql(Path, "UPDATE holt_store SET data = zeroblob(65000000) WHERE kind = 'lot' AND key = x'61'"),
+    {ok, File} = file:open(Path, [read, write]),
+    ok = file:pwrite(File, 1000000, binary:copy(<<255>>, 8192)),
+    ok = file:close(File),
+    holt_ct_local:start(#{store => store(Path)}),
+    1 = call(a, {add, n}),
+    ?assertEqual(damaged, reason(?S:peek(handle(Path), <<"a">>))),
+    ?assertExit({{store_error, {sqlite, #{reason := damaged}}}, _}, call(a, {add, n})),
+    await_problem("is damaged"),
+    ?assertEqual({ok, #{n => 1}}, holt_entity:peek(?E, a)),
+    stop(),
+    ok = file:delete(Path).
 
 %% Leaves a file as after a crash, with a change that is only in its write-ahead log.
 crash_with(Path, Sql, Config) ->
@@ -305,6 +323,20 @@ two_os_processes_lose_nothing_in_a_kill(Config) ->
     holt_ct_local:start(#{store => store(Path)}),
     Unanswered = [map_get(N, call(a, get)) - counters:get(Acknowledged, N) || N <- [1, 2]],
     ?assertEqual([], lists:usort(Unanswered) -- [0, 1]).
+
+migration_sees_another_os_process(Config) ->
+    Path = new_path(Config),
+    Children = [holt_entity:child_spec(?E, #{store => store(Path), settle_ms => 1})],
+    [A, B] = cluster(#{children => Children}),
+    [1 = holt_test:call(A, holt_entity, call, [?E, Id, {add, n}]) || Id <- lists:seq(1, 30)],
+    ?assertEqual(ok, holt_test:call(A, holt_entity, migrate_all, [?E])),
+    holt_ct_local:start(#{store => store(Path)}),
+    ?assertEqual({error, {unconnected_nodes, 2}}, holt_entity:migrate_all(?E)),
+    ok = holt_test:shutdown(A),
+    ok = holt_test:kill(B),
+    ?assertEqual({error, {unconnected_nodes, 1}}, holt_entity:migrate_all(?E)),
+    write(handle(Path), "UPDATE holt_leases SET until = until - 60001"),
+    ?assertEqual(ok, holt_entity:migrate_all(?E)).
 
 %% The node has a small file system in a mount namespace of its own.
 full_disk_is_an_outage(Config) ->
