@@ -19,8 +19,8 @@ await(Scope, last) ->
     await(Scope, holt_backlog:progress(Scope), last_deadline());
 await(Scope, not_last) ->
     ok = await(Scope, holt_backlog:progress(Scope), holt_deadline:new(not_last_ms())),
-    case {holt_backlog:progress(Scope), init:get_status()} of
-        {Progress, {stopping, _}} when Progress =/= empty ->
+    case {holt_backlog:progress(Scope), holt_node_stop:phase()} of
+        {Progress, stopping} when Progress =/= empty ->
             holt_node_facts:put({?MODULE, has_waited}, true);
         _EmptyOrRunning ->
             ok
@@ -54,12 +54,12 @@ await(Scope, Before, Deadline) ->
 %% The instances of a stopping node share one deadline, since an entity may keep casting to itself.
 -spec last_deadline() -> holt_deadline:deadline().
 last_deadline() ->
-    case {init:get_status(), holt_node_facts:get(?MODULE)} of
-        {{stopping, _}, none} ->
+    case {holt_node_stop:phase(), holt_node_facts:get(?MODULE)} of
+        {stopping, none} ->
             Deadline = holt_deadline:new(?LAST_MS),
             ok = holt_node_facts:put(?MODULE, Deadline),
             Deadline;
-        {{stopping, _}, Deadline} ->
+        {stopping, Deadline} ->
             Deadline;
         _ ->
             holt_deadline:new(?LAST_MS)

@@ -42,9 +42,9 @@ handle_cast(_Message, Config) ->
 -spec terminate(term(), config()) -> ok.
 terminate(_Reason, #{name := Name, supervisor := Sup}) ->
     ok = holt_node_facts:put({?MODULE, Name}, true),
-    case {holt_placement:takers(Sup) -- [{Sup, node()}], init:get_status()} of
+    case {holt_placement:takers(Sup) -- [{Sup, node()}], holt_node_stop:phase()} of
         %% The casts to the types that stop later may need this one, which then runs nowhere.
-        {[], {stopping, _}} -> holt_outbox_drain:await(holt_target_entity, last);
+        {[], stopping} -> holt_outbox_drain:await(holt_target_entity, last);
         {[], _} -> holt_outbox_drain:await(Name, last);
         _ -> holt_outbox_drain:await(Name, not_last)
     end.

@@ -71,8 +71,7 @@ add(Counts) ->
 -spec lost(config()) -> counts().
 lost(#{name := Type, store := Store, supervisor := Sup} = Config) ->
     Map = holt_entity_store:map(Store),
-    {Phase, _} = init:get_status(),
-    IsRealStop = Phase =:= stopping andalso not is_test_run(),
+    IsRealStop = holt_node_stop:is_stopping() andalso not is_test_run(),
     case IsRealStop andalso not holt_map_copy:is_moved(Map) andalso not has_keeper(Map, Sup) of
         true -> [{Type, Count} || {ok, Count} <- [count(Map, Config)], Count > 0];
         false -> []

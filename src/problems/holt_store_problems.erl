@@ -36,7 +36,7 @@ has_recovered(#{subscribers := Pids}) ->
     Refused = [Pid || {{store_check, _, {Pid, _Hint}}, _} <- holt_conditions:all()],
     lists:any(fun erlang:is_process_alive/1, Pids -- Refused);
 has_recovered(#{kind := Kind}) when Kind =:= store_down; Kind =:= not_hosting ->
-    element(1, init:get_status()) =/= stopping;
+    not holt_node_stop:is_stopping();
 has_recovered(_Other) ->
     true.
 

@@ -165,7 +165,7 @@ exited(Reason, #data{config = #{id := Id}, outcome = {Restarts, _}} = Data) ->
 %% On a node that stops, a link may have carried `shutdown' to the child.
 -spec is_final(Reason :: term(), #data{}) -> boolean().
 is_final(_Reason, #data{config = #{child := #{restart := permanent}}}) -> false;
-is_final(shutdown, _Data) -> element(1, init:get_status()) =/= stopping;
+is_final(shutdown, _Data) -> not holt_node_stop:is_stopping();
 is_final(Reason, _Data) -> holt_exit_reason:is_orderly(Reason).
 
 %% The copy keeps no large binary alive of which the reason has a part.

@@ -212,7 +212,7 @@ cast(Target, Program, Message) ->
 -spec is_leaving(holt_target:target()) -> boolean().
 is_leaving({Kind, Address}) ->
     holt_entity_drain:has_begun(Kind:instance(Address)) orelse
-        element(1, init:get_status()) =:= stopping.
+        holt_node_stop:is_stopping().
 
 %% The daemon turns to another member once this one has left.  Until then the program waits for each
 %% cast, so that its next ones cannot overtake those that this node still has.

@@ -8,7 +8,7 @@
 
 -behaviour(gen_event).
 
--export([install/0, uninstall/0, has_arrived/0]).
+-export([install/0, uninstall/0]).
 -export([init/1, handle_event/2, handle_call/2]).
 
 -spec install() -> ok.
@@ -31,11 +31,6 @@ uninstall() ->
             ok
     end.
 
-%% @doc Returns whether the node has got SIGTERM.  OTP knows that only after the handover.
--spec has_arrived() -> boolean().
-has_arrived() ->
-    holt_node_facts:get(?MODULE) =:= has_arrived.
-
 %% @private
 -spec init([]) -> {ok, []}.
 init([]) ->
@@ -44,7 +39,7 @@ init([]) ->
 %% @private
 -spec handle_event(term(), []) -> {ok, []}.
 handle_event(sigterm, []) ->
-    ok = holt_node_facts:put(?MODULE, has_arrived),
+    ok = holt_node_stop:note_request(),
     %% The log handlers of other applications stop before holt does.
     ok = holt_log_merge:flush(),
     case {application:get_env(holt, drain_on_sigterm, true), holt_parts:settings(holt_default)} of

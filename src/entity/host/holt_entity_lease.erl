@@ -82,7 +82,7 @@ is_followed(#{name := Name, store := Store}) ->
     WillWait = fun(#{name := Other, store := Its} = Config) ->
         Other =/= Name andalso holt_entity_store:leases(Its) =:= Server andalso is_held(Config)
     end,
-    element(1, init:get_status()) =:= stopping andalso
+    holt_node_stop:is_stopping() andalso
         lists:any(WillWait, holt_entity_config:hosted()).
 
 %% The members are read here, since the type may be gone when the server has its turn.  As in
