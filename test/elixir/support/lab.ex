@@ -51,6 +51,13 @@ defmodule Lab do
     :exit, {reason, _} -> {:exit, reason}
   end
 
+  @doc "Returns false once a node has halted."
+  def running?(node) do
+    Test.call(node, :erlang, :is_alive, [])
+  catch
+    _kind, _halted -> false
+  end
+
   @doc "Registers processes of the default instance, and returns their pids by key."
   def register(node, keys, {m, f} \\ {Lab.Worker, :start_link}, options \\ []) do
     {own, rest} = Keyword.split(options, [:shutdown, :restart, :handoff])
