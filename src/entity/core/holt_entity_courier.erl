@@ -116,11 +116,11 @@ step(Event, Now, Before) ->
     {Courier#courier{awaited = Waiting}, Effects ++ [{notify, Waiter} || {Waiter, _} <- Over]}.
 
 -spec event(event(), NowMs :: integer(), courier()) -> step().
-event({parcel, #{first := First, casts := New}}, _Now, #courier{casts = Casts} = Courier) ->
+event({parcel, #{first := First, casts := New}}, Now, #courier{casts = Casts} = Courier) ->
     Longer =
         Courier#courier{casts = lists:foldl(fun queue:in/2, Casts, lists:enumerate(First, New))},
     case Courier#courier.mode of
-        resting -> {Longer#courier{mode = ready}, []};
+        resting -> {Longer#courier{mode = ready, until_ms = Now}, []};
         _ -> {Longer, []}
     end;
 %% A sender that crashes gets new couriers.  If they began at once, casts that crash each other's
