@@ -16,12 +16,15 @@
 %% keep their order.
 -define(CHUNK_BYTES, (1 bsl 20)).
 -define(CHUNK_MS, 10000).
+%% All instances together wait so long for a paused node, if no other can take their casts.
+-define(PAUSED_MS, 8000).
 
 %% @doc Returns when other nodes have the casts.  Those that no node takes are logged as dropped.
 -spec pass_on(queues()) -> ok.
 pass_on(Queues) ->
     Instance = fun({{Kind, Address}, _, _}) -> Kind:instance(Address) end,
-    PassOn = fun(Name, Own) -> pass_on(Own, holt_elsewhere:nodes(Name)) end,
+    Deadline = holt_deadline:new(?PAUSED_MS),
+    PassOn = fun(Name, Own) -> pass_on(Own, holt_elsewhere:await_nodes(Name, Deadline)) end,
     maps:foreach(PassOn, maps:groups_from_list(Instance, Queues)).
 
 %% A chunk that fails may have arrived, so it goes to no other node.

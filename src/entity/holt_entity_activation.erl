@@ -215,14 +215,16 @@ await_name(Type, {Pid, Actor, Seq}, Deadline) ->
     ok.
 
 %% @doc Has another node find or start an entity, while the type does not run on this one.  Returns
-%% `again' if that node has stopped too.
+%% `again' if that node has stopped too, or if no node has answered yet.
 -spec elsewhere(module(), Id :: term(), holt_deadline:deadline()) ->
     {ok, pid()} | again | failure().
 elsewhere(Type, Id, Deadline) ->
-    case {holt_entity_key:encode(Id), holt_elsewhere:node_of(Type)} of
+    Find = fun() -> holt_elsewhere:node_of(Type) end,
+    case {holt_entity_key:encode(Id), holt_deadline:within(Find, holt_deadline:left(Deadline))} of
         {{invalid, Cause}, _} -> {invalid, Cause};
-        {_, {ok, Node}} -> ask(Node, Type, Id, holt_deadline:left(Deadline));
-        {_, error} -> {invalid, no_instance}
+        {_, {ok, {ok, Node}}} -> ask(Node, Type, Id, holt_deadline:left(Deadline));
+        {_, {ok, error}} -> {invalid, no_instance};
+        _UnknownOrLate -> again
     end.
 
 %% The call ends in for_other_node/2, on the member that it chooses.

@@ -36,7 +36,8 @@ ask([Node | Others], Function, [Type | _] = Arguments) ->
         [{ok, Result}] ->
             {ok, Result};
         [{error, Failure}] ->
-            case lists:member(Node, holt_elsewhere:running(Type)) of
+            Running = holt_elsewhere:running(Type),
+            case Running =/= unknown andalso lists:member(Node, Running) of
                 true -> failed(Failure);
                 false -> ask(Others, Function, Arguments)
             end

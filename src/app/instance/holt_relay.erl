@@ -179,7 +179,7 @@ target(Sup, Instance, Name) ->
 singleton(Id) ->
     case holt_singleton_sup:find(Id) =/= none orelse holt_target_singleton:is_elsewhere(Id) of
         true -> {holt_target_singleton, Id};
-        false -> none
+        _NoOrUnknown -> none
     end.
 
 -spec send(holt_target:target() | none, Program :: pid(), term()) -> result().

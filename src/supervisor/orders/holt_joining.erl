@@ -59,7 +59,8 @@ behind(Name, IsGreeting) ->
     Greeted = [Node || IsGreeting, Node <- holt_elsewhere:candidates(Name)],
     [Node || {Node, false} <- Met] ++ (Greeted -- [Node || {Node, _} <- Met]).
 
-%% @doc Asks those nodes, and returns whether one of them runs the supervisor.
+%% @doc Asks those nodes, and returns whether one of them may run the supervisor.
 -spec has_unmet_peer(Supervisor :: atom()) -> boolean().
 has_unmet_peer(Sup) ->
-    lists:keymember(true, 2, holt_elsewhere:ask(unmet(Sup), holt_nif, is_open, [Sup])).
+    {Results, Unanswered} = holt_elsewhere:survey(unmet(Sup), holt_nif, is_open, [Sup]),
+    lists:keymember(true, 2, Results) orelse Unanswered =/= [].
