@@ -4,11 +4,16 @@
 %%
 %% Each program has one proxy process, which serves its requests in order and exits after it.  The
 %% messages are specified in docs/internals/socket.md.
+%%
+%% The daemon fails every request that is unanswered when the relay exits, so a stopping relay
+%% answers them first.  By then the instances have said goodbye, and the daemon turns to other
+%% members.  A request that no process has got ends in `not_ready', which the program repeats.
 -module(holt_relay).
 
 -behaviour(gen_server).
 
--export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, code_change/3]).
+-export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+-export([code_change/3]).
 %% For spawn
 -export([proxy/1, caller/4, entity_caller/5]).
 
@@ -16,6 +21,8 @@
 -define(CASTS_MS, 3000).
 %% What a connection has kept during a netsplit arrives within this time of the first heartbeat.
 -define(RESUME_MS, 100).
+%% A stop waits so long for the replies to calls that are under way.
+-define(STOP_MS, 10000).
 
 -type proxies() :: #{Program :: pid() => Proxy :: pid()}.
 -type from() :: {Program :: pid(), Tag :: term()}.
@@ -40,6 +47,8 @@ start_link() ->
 %% @private
 -spec init([]) -> {ok, proxies()}.
 init([]) ->
+    _ = process_flag(trap_exit, true),
+    ok = holt_call:set_relaying(true),
     {ok, #{}}.
 
 %% @private
@@ -53,7 +62,7 @@ handle_cast(_Message, Proxies) ->
     {noreply, Proxies}.
 
 %% @private
--spec handle_info(term(), proxies()) -> {noreply, proxies()}.
+-spec handle_info(term(), proxies()) -> {noreply, proxies()} | {stop, term(), proxies()}.
 handle_info({probe, Daemon}, Proxies) when is_pid(Daemon) ->
     _ = erlang:send(Daemon, {?MODULE, self()}, [noconnect]),
     {noreply, Proxies};
@@ -73,8 +82,50 @@ handle_info({cancel, Program, Tag}, Proxies) when is_map_key(Program, Proxies) -
 handle_info({'DOWN', _, process, Program, _}, Proxies) when is_map_key(Program, Proxies) ->
     map_get(Program, Proxies) ! stop,
     {noreply, maps:remove(Program, Proxies)};
+%% The daemon monitors only the relay, and has to learn that a request will get no answer.
+handle_info({'EXIT', _Proxy, Reason}, Proxies) when Reason =/= normal ->
+    {stop, Reason, Proxies};
 handle_info(_Message, Proxies) ->
     {noreply, Proxies}.
+
+%% @private
+-spec terminate(term(), proxies()) -> ok.
+terminate(shutdown, Proxies) when map_size(Proxies) > 0 ->
+    ok = holt_call:set_relaying(false),
+    maps:foreach(fun(_Program, Proxy) -> Proxy ! close end, Proxies),
+    Daemons = [node(Program) || Program <- maps:keys(Proxies)],
+    ok = await_proxies(Proxies, holt_deadline:new(?STOP_MS)),
+    %% The answers to the daemons and the casts to other nodes must leave before the VM halts.
+    ok = holt_goodbye:await_sent(Daemons ++ nodes()),
+    await_proxies(#{}, holt_deadline:new(0));
+terminate(_Reason, _Proxies) ->
+    ok.
+
+%% A busy daemon reads a goodbye late, so requests may still come.
+-spec await_proxies(proxies(), holt_deadline:deadline()) -> ok.
+await_proxies(Proxies, Deadline) ->
+    Ms =
+        case map_size(Proxies) of
+            0 -> 0;
+            _ -> holt_deadline:left(Deadline)
+        end,
+    receive
+        Message -> await_proxies(while_stopping(Message, Proxies), Deadline)
+    after Ms -> ok
+    end.
+
+-spec while_stopping(Message :: term(), proxies()) -> proxies().
+while_stopping({request, Program, Tag, _, _, _, _, _}, Proxies) when is_pid(Program) ->
+    ok = answer({Program, Tag}, not_ready),
+    Proxies;
+while_stopping({entity, Program, Tag, _, _, _, _}, Proxies) when is_pid(Program) ->
+    ok = answer({Program, Tag}, not_ready),
+    Proxies;
+while_stopping({'EXIT', Pid, _Reason}, Proxies) ->
+    maps:filter(fun(_Program, Proxy) -> Proxy =/= Pid end, Proxies);
+while_stopping(Message, Proxies) ->
+    {noreply, Next} = handle_info(Message, Proxies),
+    Next.
 
 %% @private
 -spec code_change(term(), proxies(), term()) -> {ok, proxies()}.
@@ -104,6 +155,7 @@ proxy(Program) ->
                 case serve(with_timeout(Operation, Ms), Instance, Name, {Program, Tag}, Message) of
                     %% The daemon's replica and this one are about to agree.
                     not_found when IsKnown =:= true -> not_ready;
+                    not_found -> unless_stopping(Instance);
                     Other -> Other
                 end,
             ok = answer({Program, Tag}, Result),
@@ -112,11 +164,20 @@ proxy(Program) ->
             From = {Program, Tag},
             ok = answer(From, serve_entity(Type, Id, Operation, Options, From)),
             ?MODULE:proxy(Program);
-        stop ->
+        %% Only `stop' cancels a call that is under way.
+        End when End =:= stop; End =:= close ->
             ok;
         _Late ->
             ?MODULE:proxy(Program)
     after 1000 -> proc_lib:hibernate(?MODULE, proxy, [Program])
+    end.
+
+%% The supervisor closes before the registry, and only its records show a process that is moving.
+-spec unless_stopping(Instance :: atom()) -> not_found | not_ready.
+unless_stopping(Instance) ->
+    case holt_nif:is_open(holt_parts:supervisor(Instance)) of
+        true -> not_found;
+        false -> not_ready
     end.
 
 -spec read_hints(hints()) -> {IsKnown :: boolean(), holt_remote:timeout_ms()}.
