@@ -2,10 +2,12 @@
 %% @private
 %% @doc What senders may read about the queues of {@link holt_outbox}, without asking its server.
 %% Only that server writes here.
+%%
+%% The row `{{Target, Sender}, From, To}' has the range of the numbers of a sender's queued casts.
 -module(holt_backlog).
 
 %% For senders and couriers
--export([note_use/0, is_unused/0, standing/2, topic/2]).
+-export([note_use/0, is_unused/0, standing/2, topic/2, await_queued/2]).
 -export([is_full/1, room_topic/1, progress/1, empty_topic/1]).
 %% For the server
 -export([new_table/0, queued/3, left/3, recall/2, set_full/2, count/3]).
@@ -44,7 +46,7 @@ standing(Target, Sender) ->
             case lookup({Target, Sender}) of
                 [] -> clear;
                 [{_, recalled}] -> recalled;
-                [{_, _LastCast}] -> behind
+                [{_, _From, _To}] -> behind
             end
     end.
 
@@ -52,6 +54,32 @@ standing(Target, Sender) ->
 -spec topic(holt_target:target(), Sender :: pid()) -> holt_wait:topic().
 topic(Target, Sender) ->
     {?MODULE, {Target, Sender}}.
+
+%% @doc Waits until the casts that are queued now for one kind of target have left their queues.
+-spec await_queued(Kind :: module(), holt_deadline:deadline()) -> ok | {error, timeout}.
+await_queued(Kind, Deadline) ->
+    case lists:all(fun(Row) -> await_left(Row, Deadline) end, senders(Kind)) of
+        true -> ok;
+        false -> {error, timeout}
+    end.
+
+-spec senders(Kind :: module()) -> [tuple()].
+senders(Kind) ->
+    try
+        ets:match_object(?MODULE, {{{Kind, '_'}, '_'}, '_', '_'})
+    catch
+        error:badarg -> []
+    end.
+
+-spec await_left(Row :: tuple(), holt_deadline:deadline()) -> boolean().
+await_left({{Target, Sender} = Key, _From, Last}, Deadline) ->
+    Try = fun() ->
+        case lookup(Key) of
+            [{_, From, _To}] when From =< Last -> again;
+            _ -> true
+        end
+    end,
+    holt_wait:until([topic(Target, Sender)], Try, Deadline, false).
 
 -spec is_full(scope()) -> boolean().
 is_full(Scope) ->
@@ -85,7 +113,11 @@ lookup(Key) ->
 %% @doc Notes the number of a sender's latest cast.
 -spec queued(holt_target:target(), Sender :: pid(), Number :: non_neg_integer()) -> ok.
 queued(Target, Sender, Number) ->
-    true = ets:insert(?MODULE, {{Target, Sender}, Number}),
+    Key = {Target, Sender},
+    case ets:update_element(?MODULE, Key, {3, Number}) of
+        true -> true;
+        false -> ets:insert(?MODULE, {Key, Number, Number})
+    end,
     ok.
 
 %% @doc Notes that a sender's casts up to this one have left the queue, or that a recalled courier
@@ -93,8 +125,11 @@ queued(Target, Sender, Number) ->
 -spec left(holt_target:target(), Sender :: pid(), non_neg_integer() | recalled) -> ok.
 left(Target, Sender, Number) ->
     case lookup({Target, Sender}) of
-        [{Key, Number}] -> delete(Key);
-        _ -> ok
+        [{Key, _From, To}] when Number < To ->
+            true = ets:update_element(?MODULE, Key, {2, Number + 1}),
+            holt_wait:wake(?MODULE, Key);
+        _LastOrRecalled ->
+            delete({Target, Sender})
     end.
 
 -spec recall(holt_target:target(), Courier :: pid()) -> ok.

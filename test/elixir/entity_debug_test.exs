@@ -128,7 +128,8 @@ defmodule Holt.EntityDebugTest do
   test "bad arguments are explained" do
     assert_raise ArgumentError, ~r/pass the ref of an entry/, fn -> Lot.discard_cast(%{}) end
     assert_raise ArgumentError, ~r/limit.*from 1 on/s, fn -> Lot.stuck(limit: 0) end
-    assert_raise ArgumentError, ~r/without a sandbox/, fn -> Lot.await_casts() end
+    assert_raise ArgumentError, ~r/without a sandbox/, fn -> Holt.Entity.advance(Lot, 1) end
+    assert_raise ArgumentError, ~r/2nd argument/, fn -> Lot.await_casts(:soon) end
     assert_raise ArgumentError, ~r/metadata.*list of/s, fn -> Lot.start_link(metadata: :id) end
   end
 

@@ -1,0 +1,71 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Delivers the casts of an Elixir script that ends.  `elixir', `mix' and a release's `eval'
+%% halt the VM without stopping any application, but first run the hooks of `System.at_exit/1'.
+-module(holt_script_exit).
+
+-export([install/0]).
+%% For Elixir
+-export([run_last/1, run/1]).
+
+-define(KINDS, [holt_target_entity, holt_target_process, holt_target_singleton]).
+
+%% @doc Adds the hook if Elixir runs.  A hook cannot be removed, so a VM gets only one.
+-spec install() -> ok.
+install() ->
+    case {whereis(elixir_config), persistent_term:get(?MODULE, none)} of
+        {Pid, none} when is_pid(Pid) ->
+            ok = persistent_term:put(?MODULE, installed),
+            at_exit(fun ?MODULE:run_last/1);
+        _NoElixirOrInstalled ->
+            ok
+    end.
+
+-spec at_exit(fun((Status :: integer()) -> ok)) -> ok.
+at_exit(Hook) ->
+    System = 'Elixir.System',
+    System:at_exit(Hook).
+
+%% @private
+%% Other hooks may cast, and that of ExUnit runs the tests.  A hook that is added now follows them.
+-spec run_last(Status :: integer()) -> ok.
+run_last(_Status) ->
+    at_exit(fun ?MODULE:run/1).
+
+%% @private
+-spec run(Status :: integer()) -> ok.
+run(_Status) ->
+    case lists:any(fun has_casts/1, ?KINDS) of
+        true -> ok = empty_outbox();
+        false -> ok
+    end,
+    %% A cast to a running process is not queued, but may still be in its connection's buffer.
+    holt_goodbye:await_sent(lists:filter(fun holt_gate:has_gate/1, nodes())).
+
+%% A test may have left casts to an instance that it has stopped.  Those are not waited for.
+-spec empty_outbox() -> ok.
+empty_outbox() ->
+    case [Name || {Name, _OrphanMs} <- holt_nif:instances(), has_casts(Name)] of
+        [] -> ok;
+        [_ | _] -> ok = await_deliveries()
+    end,
+    %% The outbox passes the rest to another node, or logs it.
+    ok = supervisor:terminate_child(holt_sup, holt_outbox),
+    flush_log().
+
+-spec has_casts(InstanceOrKind :: atom()) -> boolean().
+has_casts(Scope) ->
+    holt_backlog:progress(Scope) =/= empty.
+
+-spec await_deliveries() -> ok.
+await_deliveries() ->
+    Await = fun(Kind) -> holt_outbox_drain:await(Kind, last) end,
+    _ = holt_parallel:map(Await, ?KINDS, holt_deadline:timeout_ms(infinity)),
+    ok.
+
+%% Elixir flushes only its own Logger, which a script need not have started.
+-spec flush_log() -> ok.
+flush_log() ->
+    ok = holt_log_merge:flush(),
+    Handlers = [Id || #{id := Id, module := logger_std_h} <- logger:get_handler_config()],
+    lists:foreach(fun logger_std_h:filesync/1, Handlers).
