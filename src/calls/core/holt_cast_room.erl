@@ -6,7 +6,7 @@
 %% then, so an instance refuses casts at twice its room.
 -module(holt_cast_room).
 
--export([new/0, add/4, is_full/2, refuses/3]).
+-export([new/0, add/4, total/1, is_full/2, refuses/3]).
 
 -export_type([room/0]).
 
@@ -38,6 +38,10 @@ add(Instance, Bytes, Now, #room{total = Total, bytes = All, full_since = Since} 
         true -> Next#room{full_since = maps:merge(#{Instance => Now}, Since)};
         false -> Next#room{full_since = maps:remove(Instance, Since)}
     end.
+
+-spec total(room()) -> Bytes :: non_neg_integer().
+total(#room{total = Total}) ->
+    Total.
 
 -spec is_full(Instance :: atom(), room()) -> boolean().
 is_full(Instance, Room) ->
