@@ -1,0 +1,64 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.ScriptTest do
+  @moduledoc "Scripts that cast and then end, which halts their VM."
+  use ExUnit.Case, async: true
+  alias Holt.Test
+
+  @moduletag timeout: 180_000
+  @counter :holt_ct_entity
+
+  test "the casts of a release task arrive, also those of an earlier exit hook" do
+    type = :holt_entity.child_spec(@counter, %{settle_ms: 100})
+    %{nodes: [host]} = Lab.cluster(1, children: [type])
+    Lab.register(host, [:named])
+    [name, address] = String.split("#{host}", "@")
+    naming = if address =~ ".", do: "--name", else: "--sname"
+    cookie = Test.call(host, Node, :get_cookie, [])
+
+    run([naming, "task_#{name}@#{address}", "--cookie", "#{cookie}"], """
+    cast = fn ids -> for id <- ids, do: Holt.Entity.cast(:#{@counter}, id, {:add, :n}) end
+    System.at_exit(fn _ -> cast.(101..200) end)
+    Application.put_env(:holt, :hosting, false, persistent: true)
+    true = Node.connect(#{inspect(host)})
+    #{start()}
+    :ok = Holt.Cluster.await_ready(:holt_default, members: 1, timeout: 60_000)
+    for _ <- 1..200, do: Holt.cast(:named, {:add, :n})
+    cast.(1..100)
+    """)
+
+    states = Lab.all(host, {Holt.Entity, :call}, for(id <- 1..200, do: [@counter, id, :get]))
+    assert Enum.frequencies(states) == %{%{n: 1} => 200}
+    assert Test.call(host, Holt, :call, [:named, :ops]) == %{n: 200}
+  end
+
+  @tag :extended
+  test "a lone script handles its casts, and logs those that hang" do
+    output =
+      run([], """
+      #{start()}
+      slow = fn state -> Process.sleep(200) && IO.puts("handled") && {:noreply, state} end
+      Holt.Entity.cast(:#{@counter}, :slow, slow)
+      for _ <- 1..3, do: Holt.Entity.cast(:#{@counter}, :hung, fn _ -> Process.sleep(:infinity) end)
+      """)
+
+    assert output =~ "handled\n"
+    assert output =~ "gave up delivering 3 casts to 1 entities"
+  end
+
+  defp start do
+    """
+    {:ok, _} = Application.ensure_all_started(:holt)
+    type = :holt_entity.child_spec(:#{@counter}, %{settle_ms: 100})
+    {:ok, _} = Supervisor.start_child(:kernel_safe_sup, type)
+    :ok = Holt.Entity.await_ready(:#{@counter}, members: 1, timeout: 60_000)
+    """
+  end
+
+  defp run(flags, script) do
+    paths = Enum.flat_map([:holt, Holt, @counter], &["-pa", Path.dirname(:code.which(&1))])
+    loopback = ["--erl", "-kernel inet_dist_use_interface {127,0,0,1}"]
+    arguments = paths ++ loopback ++ flags ++ ["-e", script]
+    assert {output, 0} = System.cmd("elixir", arguments, stderr_to_stdout: true)
+    output
+  end
+end
