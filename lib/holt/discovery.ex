@@ -47,9 +47,9 @@ defmodule Holt.Discovery do
   @doc """
   Waits until every source has answered and every node found has been tried once.
 
-  A source that fails has not answered, and is waited for until a discovered node is connected.
-  Supervisors call this before they start their first child. It returns at most 10 seconds after
-  the application has started, and at once if discovery is off.
+  If a source fails, the wait continues until some discovered node is connected. Supervisors call
+  this before they start their first child. It returns at most 10 seconds after the application has
+  started, and at once if discovery is off.
   """
   @spec await_peers() :: :ok
   defdelegate await_peers(), to: :holt_discovery

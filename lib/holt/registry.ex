@@ -408,8 +408,8 @@ defmodule Holt.Registry do
   goes.
 
   If the key is free, the caller gets it at once. Of several standbys, the oldest is first. A
-  standby takes over just after the holder's exit, so a lookup in between finds nobody. It receives
-  no message; use `subscribe/3` or `await/3` for that.
+  standby takes over just after the holder's exit, so a lookup in between finds no process. It
+  receives no message; use `subscribe/3` or `await/3` for that.
 
   Returns `:ok`, or an error as for `register/3`. `unregister/2` removes only the holder. To
   withdraw, the standby calls `:holt_registry.unregister_name/1`.

@@ -10,10 +10,10 @@ defmodule Holt.Telemetry do
   Without the library, set the application setting `:telemetry` to a function of event, measurements
   and metadata.
 
-  Handlers of `[:holt, :entity, :call, _]` run in the caller, and a slow one delays the call. All
-  others run in one process per instance. If that falls behind, events are dropped and
-  `[:holt, :events, :missed]` is emitted. The [telemetry
-  reference](docs/reference/observability.md#telemetry) lists all events.
+  Handlers of `[:holt, :entity, :call, _]` run in the caller, and those of
+  `[:holt, :entity, :handler, _]` in the entity, so a slow one delays the request. All others run in
+  one process per instance. If that falls behind, events are dropped and `[:holt, :events, :missed]`
+  is emitted. The [telemetry reference](docs/reference/observability.md#telemetry) lists all events.
   """
 
   @typedoc "The name of an event."

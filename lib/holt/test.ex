@@ -209,7 +209,7 @@ defmodule Holt.Test do
   several processes on this node. Its rows have random kinds and ids that begin with `holt_check_`,
   and it deletes them. It skips entities or leases if `init/2` refuses that use.
 
-  Each broken rule comes with what it demands and what the store has returned.
+  For each rule that the store breaks, the result gives the expected and the actual behaviour.
 
   ## Examples
 

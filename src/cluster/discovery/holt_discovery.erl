@@ -61,9 +61,9 @@
 
 %% @doc Waits until every source has answered and every node found has been tried once.
 %%
-%% A source that fails has not answered, and is waited for until a discovered node is connected.
-%% Supervisors call this before they start their first child. It returns at most 10 seconds after
-%% the application has started, and at once if discovery is off.
+%% If a source fails, the wait continues until some discovered node is connected. Supervisors call
+%% this before they start their first child. It returns at most 10 seconds after the application has
+%% started, and at once if discovery is off.
 -spec await_peers() -> ok.
 await_peers() ->
     call(await_peers, ok).

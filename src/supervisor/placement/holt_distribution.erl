@@ -38,8 +38,8 @@
 %%
 %% For a new child, both callbacks run in the caller, and an exception or invalid result becomes the
 %% error of {@link holt_supervisor:start_child/2}. Every member also calls `has_quorum/1' twice a
-%% second, and stops its children while the result is `false'. Failover from a silent host waits for
-%% that, as it does with a built-in quorum.
+%% second, and stops its children while the result is `false'. As with a built-in quorum, the
+%% failover from a silent host is delayed, so that this host has time to stop its children.
 %%
 %% An existing child waits while `choose/2' returns `{error, Reason}', and is retried twice a
 %% second. If the callback raises or takes over five seconds, that is logged and the child is placed
