@@ -116,7 +116,12 @@ defmodule Holt.GuideTest do
       assert Holt.Test.call(node, :holt_heartbeat, :setting_errors, []) == []
       assert :holt_compat.is_mode(Holt.Test.call(node, :holt_compat, :setting, []))
       assert {:ok, _} = Holt.Test.call(node, :holt_discovery_options, :sources, [])
-      assert {:ok, _} = Holt.Test.call(node, :holt_names_options, :of_default, [])
+      default = Holt.Test.call(node, :holt_names_options, :of_default, [])
+
+      case Holt.Test.call(node, :application, :get_env, [:holt, :default]) do
+        {:ok, false} -> assert default == false
+        _ -> assert {:ok, _} = default
+      end
     end
   end
 
