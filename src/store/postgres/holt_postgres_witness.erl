@@ -2,9 +2,19 @@
 %% @private
 %% @doc Keeps what this node has last seen of a table's signatures ({@link holt_signature}).  They
 %% come with each poll, and with a check of a token if the polls are far apart.
+%%
+%% A node renews the same signatures again and again, all in one transaction.  So a statement
+%% returns those of each transaction as a <em>batch</em>, with the time that the last of them has
+%% left.  It is given the hashes of the batches of the previous look, and leaves out their contents:
+%%
+%% ```
+%%   [Hash:64  LeftMs:64  Size:32  [SignatureSize:32 Signature]...]...
+%% '''
 -module(holt_postgres_witness).
 
--export([last/1, is_recent/2, note/4, doubt/1, note_support/2, signers/1]).
+-export([last/1, is_recent/2, prepare/1, note/4, doubt/1, note_support/2, signers/1]).
+
+-export_type([question/0]).
 
 -define(RECENT_MS, 1250).
 %% It concerns every entity.
@@ -13,6 +23,9 @@
 -type handle() :: holt_postgres_query:handle().
 %% When the statement began, and what it has found for one kind.
 -type look() :: {BeganMs :: integer(), holt_signature:seen()}.
+-type batches() :: #{Hash :: binary() => [holt_signature:signature()]}.
+%% Statements run concurrently, so each keeps the batches that it has named.
+-opaque question() :: {BeganMs :: integer(), batches()}.
 
 -spec last(handle()) -> look() | none.
 last(#{scope := Scope, kind := Kind}) ->
@@ -25,19 +38,45 @@ is_recent(Handle, Kind) ->
         none -> false
     end.
 
+%% @doc Returns the parameter of a statement that is about to read the signatures.
+-spec prepare(handle()) -> {Parameter :: binary(), question()}.
+prepare(#{scope := Scope}) ->
+    Known =
+        case holt_node_facts:get({?MODULE, Scope, batches}) of
+            none -> #{};
+            Batches -> Batches
+        end,
+    {iolist_to_binary(maps:keys(Known)), {holt_deadline:now_ms(), Known}}.
+
 %% @doc Takes the signatures that a statement has just returned.  Their time counts from now, since
 %% the statement may have run at any moment until now.
--spec note(handle(), Kinds :: [binary()], BeganMs :: integer(), [Found]) -> ok when
-    Found :: {LeftMs :: integer(), holt_signature:signature()}.
-note(#{scope := Scope}, Kinds, BeganMs, Found) ->
+-spec note(handle(), Kinds :: [binary()], question(), Answer :: binary()) -> ok.
+note(#{scope := Scope}, Kinds, {BeganMs, Known}, Answer) ->
     Now = holt_deadline:now_ms(),
-    Seen = own_doubts(Scope, Now) ++ [{Signature, Now + Ms} || {Ms, Signature} <- Found],
+    {Found, Batches} = decode(Answer, Known, Now),
+    ok = holt_node_facts:put({?MODULE, Scope, batches}, Batches),
+    Seen = own_doubts(Scope, Now) ++ Found,
     ByKind = maps:groups_from_list(fun({Signature, _}) -> holt_signature:kind(Signature) end, Seen),
     Publish = fun(Kind) ->
         OfKind = maps:get(any, ByKind, []) ++ maps:get(Kind, ByKind, []),
         holt_node_facts:put({?MODULE, Scope, Kind}, {BeganMs, OfKind})
     end,
     lists:foreach(Publish, Kinds).
+
+-spec decode(Answer :: binary(), Known :: batches(), NowMs :: integer()) ->
+    {holt_signature:seen(), batches()}.
+decode(Answer, Known, Now) ->
+    Found = [
+        {Hash, Now + LeftMs, contents(Bytes, Hash, Known)}
+     || <<Hash:8/binary, LeftMs:64/signed, Size:32, Bytes:Size/binary>> <= Answer
+    ],
+    Seen = [{Signature, UntilMs} || {_, UntilMs, Batch} <- Found, Signature <- Batch],
+    {Seen, maps:from_list([{Hash, Batch} || {Hash, _, Batch} <- Found])}.
+
+%% The statement searches the parameter at every offset, and so may find a hash that was not named.
+-spec contents(binary(), Hash :: binary(), Known :: batches()) -> [holt_signature:signature()].
+contents(<<>>, Hash, Known) -> maps:get(Hash, Known, [?UNKNOWN]);
+contents(Bytes, _Hash, _Known) -> [Signature || <<Size:32, Signature:Size/binary>> <= Bytes].
 
 -spec own_doubts(Scope :: term(), NowMs :: integer()) -> holt_signature:seen().
 own_doubts(Scope, Now) ->
@@ -62,10 +101,10 @@ note_support(IsSupported, #{scope := Scope} = Handle) ->
 %% @doc Reads the table for {@link holt_signature:signers/3}.  No row has the empty kind and key.
 -spec signers(handle()) -> {ok, [holt_nif:actor()]} | {error, term()}.
 signers(#{kind := Kind} = Handle) ->
-    case holt_postgres_query:send(Handle, {token_and_signatures, 1}, [<<>>, <<>>]) of
-        {ok, Rows} ->
-            Seen = [{Signature, LeftMs} || [<<>>, Signature, LeftMs] <- Rows],
+    case holt_postgres_query:send(Handle, {token_and_signatures, 1}, [<<>>, <<>>, <<>>]) of
+        {ok, [[<<>>, Answer, _]]} ->
+            {Seen, _Batches} = decode(Answer, #{}, 0),
             {ok, holt_signature:signers(Kind, Seen, 0)};
-        {error, Reason} ->
-            {error, Reason}
+        Other ->
+            holt_postgres_query:failure(Other)
     end.

@@ -27,10 +27,13 @@ all() ->
         busy_entity_encodes_a_large_state_once_per_write,
         patch_does_not_hide_a_state_that_is_too_large,
         reads_take_no_step_of_the_machine,
+        lone_save_needs_no_collection_in_its_statement,
+        large_entity_stays_awake_once_woken,
+        polls_read_a_signature_once,
         child_visits_no_instance_of_a_type,
         idle_types_are_not_woken,
         call_waits_for_the_supervisor_of_a_starting_type
-    ].
+    ] ++ holt_ct:extended([large_entity_hibernates_again_without_requests]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(db(Config)).
@@ -190,6 +193,82 @@ reads_take_no_step_of_the_machine(_Config) ->
     ?assert(count_calls({holt_call, run, 4}, Read) < 100),
     ok = call(a, {alarm, 50}),
     wait_until(fun() -> call(a, get) =:= #{n => 1, alarm => 1} end).
+
+%% The statements are the writer's children.
+lone_save_needs_no_collection_in_its_statement(_Config) ->
+    start(#{poll_ms => 3600000}),
+    1 = call(a, {add, n}),
+    Writer = holt_writer_sup:find(map_get(store, holt_entity_config:find(?E))),
+    1 = erlang:trace(Writer, true, [garbage_collection, set_on_spawn]),
+    [call(a, {add, n}) || _ <- lists:seq(1, 100)],
+    1 = erlang:trace(Writer, false, [all]),
+    ?assertMatch(Count when Count < 100, collections(erlang:trace_delivered(all))).
+
+collections(Delivered) ->
+    receive
+        {trace, _, Event, _} when Event =:= gc_minor_end; Event =:= gc_major_end ->
+            1 + collections(Delivered);
+        {trace_delivered, all, Delivered} ->
+            0
+    end.
+
+%% The small entity is read last, and shows when the large one would have hibernated.
+large_entity_stays_awake_once_woken(_Config) ->
+    start(#{idle_ms => infinity}),
+    ok = call(large, {set, items, items()}),
+    wait_until(fun() -> hibernates(large) end),
+    #{items := _} = call(large, get),
+    ok = call(large, {set, is_woken, true}),
+    1 = call(small, {add, n}),
+    wait_until(fun() -> hibernates(small) end),
+    ?assertNot(hibernates(large)).
+
+%% Plain messages do not keep it awake.
+large_entity_hibernates_again_without_requests(Config) ->
+    large_entity_stays_awake_once_woken(Config),
+    Pid = holt_entity:whereis(?E, large),
+    {ok, _} = timer:send_interval(10000, Pid, {'EXIT', self(), normal}),
+    holt_ct:wait_until(fun() -> hibernates(large) end, 150000).
+
+hibernates(Id) ->
+    {_, Function} = process_info(holt_entity:whereis(?E, Id), current_function),
+    Function =:= {erlang, hibernate, 3}.
+
+%% A renewal changes only the time.  A signature of the same size in the same row is new.
+polls_read_a_signature_once(Config) ->
+    start(#{poll_ms => 20}),
+    #{store := Store, kind := Kind} = holt_entity_config:find(?E),
+    Signatures = [holt_signature:new(Kind, Actor, none, [{1, 1}]) || Actor <- lists:seq(1, 100)],
+    Seen = fun() ->
+        Look = holt_entity_store:use_locally(Store, signatures, [], none),
+        [{Its, Ms} || {_, All} <- [Look], {Its, Ms} <- All, holt_signature:kind(Its) =:= Kind]
+    end,
+    Valid = fun() -> lists:sort([Its || {Its, Ms} <- Seen(), holt_deadline:left(Ms) > 0]) end,
+    Sign = fun(Some) ->
+        {ok, true} = holt_entity_store:use(Store, write_signatures, [Some]),
+        await_equal(Some, Valid)
+    end,
+    End = fun(Ago) ->
+        Set = <<"UPDATE holt_store SET lease_until = now() - interval '", Ago/binary, "'">>,
+        {ok, _} = sql(Config, <<Set/binary, " WHERE kind = '$holt_nodes'">>)
+    end,
+    Sign(Signatures),
+    Test = self(),
+    Measure = fun(Sql, _, Run) ->
+        Result = Run(),
+        Test ! {answer, holt_ct_postgres:is_poll(Sql), erlang:external_size(Result)},
+        Result
+    end,
+    ok = holt_ct_postgres:fault({through, Measure}),
+    End(<<"10 s">>),
+    await_equal([], Valid),
+    ?assertEqual(100, length(Seen())),
+    Sign(Signatures),
+    ok = holt_ct_postgres:fault(none),
+    {messages, Messages} = process_info(self(), messages),
+    ?assertMatch(Most when Most < 100, lists:max([Bytes || {answer, true, Bytes} <- Messages])),
+    End(<<"1 day">>),
+    Sign(tl(Signatures) ++ [holt_signature:new(Kind, 101, none, [{1, 1}])]).
 
 child_visits_no_instance_of_a_type(_Config) ->
     {ok, Sup} = holt_supervisor:start_link(#{name => workers, settle_ms => 1}),
