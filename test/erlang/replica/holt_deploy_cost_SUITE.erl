@@ -15,7 +15,12 @@
 -define(RELEASE, {holt_entity_lease, call, 3}).
 
 all() ->
-    [application_waits_once_for_its_goodbyes, join_repeats_no_work_per_instance] ++
+    [
+        application_waits_once_for_its_goodbyes,
+        join_repeats_no_work_per_instance,
+        peer_is_asked_once_for_a_type_and_never_for_a_static_child,
+        peer_decodes_no_record_of_a_named_child
+    ] ++
         holt_ct:extended([goodbyes_are_awaited_in_any_order, types_wait_once_for_their_leases]).
 
 end_per_testcase(_Case, _Config) ->
@@ -65,19 +70,56 @@ types_wait_once_for_their_leases(Config) ->
         holt_ct_postgres:stop(Db)
     end.
 
-%% The first instance has shown the joiner's release, and no telemetry handler changes.
+%% The first instance has shown the joiner's release, and there is no telemetry handler.
 join_repeats_no_work_per_instance(_Config) ->
     [Old, Joiner] = Nodes = start(2, [sup(first)]),
     await_members(Nodes, [first]),
     Start = fun(Sup) -> {ok, _} = supervisor:start_child(holt_test_app, sup(Sup)) end,
     ok = call(Old, lists, foreach, [Start, ?SUPERVISORS]),
-    Work = [{holt_remote, serve, 2}, {holt_bell, want, 3}],
-    Look = {holt_telemetry, tell_refused, 1},
-    ok = call(Old, ?MODULE, start_counting, [[Look | Work]]),
+    ok = call(Old, application, set_env, [holt, telemetry, false]),
+    _AfterItsTick = call(Old, sys, get_state, [holt_telemetry_timer]),
+    ok = call(Old, holt_telemetry, refresh, []),
+    Work = [{holt_remote, serve, 2}, {holt_bell, want, 3}, {holt_telemetry, tell_refused, 1}],
+    ok = call(Old, ?MODULE, start_counting, [Work]),
     ok = call(Joiner, lists, foreach, [Start, ?SUPERVISORS]),
     await_members(Nodes, ?SUPERVISORS),
-    wait_until(fun() -> call(Old, ?MODULE, counts, [[Look]]) =/= [0] end),
-    ?assertEqual([0, 0], call(Old, ?MODULE, counts, [Work])).
+    Tick = {holt_telemetry_timer, handle_info, 2},
+    ok = call(Old, ?MODULE, start_counting, [[Tick]]),
+    wait_until(fun() -> call(Old, ?MODULE, counts, [[Tick]]) >= [2] end),
+    ?assertEqual([0, 0, 0], call(Old, ?MODULE, counts, [Work])).
+
+%% Both do this work after each change of the members.
+peer_is_asked_once_for_a_type_and_never_for_a_static_child(_Config) ->
+    Static = holt_supervisor:child_spec(#{name => static, children => [holt_ct_child:spec(1)]}),
+    [Node, _Peer] = Nodes = start(2, [Static, holt_entity:child_spec(holt_ct_entity, #{})]),
+    await_members(Nodes, [static, holt_ct_entity]),
+    wait_until(fun() -> call(Node, holt_ct_types, are_able, [holt_ct_entity, Nodes]) end),
+    Synchronize = fun() ->
+        Sync = #{lost => [], is_new => false, unchanged => []},
+        holt_entity_sync:run(holt_entity_config:find(holt_ct_entity), Sync)
+    end,
+    Review = fun() ->
+        ok = start_counting([{holt_static, review, 4}]),
+        ok = holt_children:notify_static(static, members),
+        wait_until(fun() -> counts([{holt_static, review, 4}]) =/= [0] end)
+    end,
+    %% The join's own calls may still be under way.
+    Calls = fun(Work) -> call(Node, holt_ct_types, count_calls, [{holt_remote, rpc, 5}, Work]) end,
+    await_equal([1, 0], fun() -> lists:map(Calls, [Synchronize, Review]) end).
+
+peer_decodes_no_record_of_a_named_child(_Config) ->
+    [Owner, Peer] = Nodes = start(2, [holt_registry:child_spec(#{name => names}), sup(workers)]),
+    await_members(Nodes, [names, workers]),
+    Start = fun(Id) ->
+        Child = #{id => Id, start => {gen_event, start_link, [{via, holt_registry, {names, Id}}]}},
+        {ok, _} = call(Owner, holt_supervisor, start_child, [workers, Child])
+    end,
+    Decode = {holt_child, decode, 1},
+    ok = call(Peer, ?MODULE, start_counting, [[Decode]]),
+    lists:foreach(Start, lists:seq(1, 20)),
+    Hash = holt_child:name_hash(names, 20),
+    await_equal([20], fun() -> call(Peer, holt_reservations, holders, [workers, Hash]) end),
+    ?assertEqual([0], call(Peer, ?MODULE, counts, [[Decode]])).
 
 %%--------------------------------------------------------------------
 %% Helpers
