@@ -19,6 +19,8 @@
 %% release handler would resume it, and it would miss the change.
 -module(holt_entity_relup).
 
+-compile({inline, [status/1, is_under_way/1]}).
+
 -export([child_specs/1, is_under_way/1, postpones/2, note_generation/1, is_behind/1]).
 %% For proc_lib and sys
 -export([start_link/2, system_continue/3, system_terminate/4, system_code_change/4]).
@@ -44,8 +46,9 @@ is_under_way(Config) ->
 %% @doc Returns whether a caller is to send its request again.  The barrier may be waiting for a
 %% caller that is an entity of this type.
 -spec postpones(Request :: term(), config()) -> boolean().
-postpones({holt_entity, {call, _}, none, _, _, _, Chain, _}, #{name := Module} = Config) ->
-    is_under_way(Config) andalso not lists:any(fun({{Type, _}, _}) -> Type =:= Module end, Chain);
+postpones({holt_entity, {call, _}, none, _, _, _, Chain, _}, Config) ->
+    is_under_way(Config) andalso
+        not lists:any(fun({{Type, _}, _}) -> Type =:= map_get(name, Config) end, Chain);
 postpones(_Request, _Config) ->
     false.
 
@@ -64,9 +67,10 @@ is_behind(Config) ->
     end.
 
 -spec generation(config()) -> generation().
-generation(#{name := Module} = Config) ->
+generation(Config) ->
     case status(Config) of
         {Before, Md5, HadCodeChange} ->
+            #{name := Module} = Config,
             IsReplaced = Module:module_info(md5) =/= Md5,
             case IsReplaced andalso (HadCodeChange orelse has_code_change(Module)) of
                 true -> Before + 1;
