@@ -24,7 +24,7 @@
 %% Places in the atomics; behind them those of the events.
 -define(WAITING, 1).
 -define(LEFT_OUT, 2).
--define(LAST_PLACE, 32).
+-define(LAST_PLACE, 35).
 -define(AUDIENCE, (?LAST_PLACE + 1)).
 
 -opaque bell() :: atomics:atomics_ref().
@@ -108,6 +108,9 @@ place([holt, entity, discard]) -> 28;
 place([holt, entity, cast_failure]) -> 29;
 place([holt, entity, call, _Step]) -> 30;
 place([holt, entity, handler, _Step]) -> 31;
+place([holt, entity, task_start]) -> 32;
+place([holt, entity, task_stop]) -> 33;
+place([holt, entity, task_failure]) -> 34;
 place([holt, entity, passivate]) -> ?LAST_PLACE;
 place(_Periodic) -> none.
 

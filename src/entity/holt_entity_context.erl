@@ -8,10 +8,10 @@
 -module(holt_entity_context).
 
 %% For the entity
--export([assume/2, enter/3, leave/1, send_unsaved/1]).
+-export([assume/2, assume_task/4, enter/3, leave/1, send_unsaved/1]).
 %% For the functions that a callback calls
 -export([current/0, cast/2, send_earlier/2, delete/0, request_id/0, alarms/0, extend_chain/3]).
--export([due_at/0, has_unsent/1]).
+-export([owner/0, tasks/0, due_at/0, has_unsent/1]).
 %% For the dashboard
 -export([running/1]).
 
@@ -20,6 +20,8 @@
 -include("core/holt_entity.hrl").
 
 -define(KEY, '$holt_entity').
+%% A task has another key, since it calls and casts as any other process does.
+-define(TASK_KEY, '$holt_task').
 %% How long unsaved casts wait for the stored ones before them.
 -define(ORDER_MS, 5000).
 
@@ -48,6 +50,23 @@ assume(Type, Id) ->
     _ = put('$initial_call', {Type, init, 1}),
     ok = holt_entity_sandbox:enter(Id),
     logger:set_process_metadata(#{entity => Type, entity_id => Shown}).
+
+%% @doc Makes the calling process a task of that entity, and of its test if it has one.
+-spec assume_task(address(), Entity :: pid(), Name :: term(), Source :: term()) -> ok.
+assume_task({Type, Id} = Address, Entity, Name, Source) ->
+    Shown = holt_entity_sandbox:id(Id),
+    _ = put(?TASK_KEY, {Address, Source}),
+    _ = put('$process_label', {Type, Shown, {task, Name}}),
+    _ = put('$callers', lists:delete(none, [Entity, holt_entity_sandbox:owner(Id)])),
+    logger:set_process_metadata(#{entity => Type, entity_id => Shown}).
+
+%% @doc Like {@link current/0}, also in a task.
+-spec owner() -> address() | undefined.
+owner() ->
+    case get(?TASK_KEY) of
+        {Address, _Source} -> Address;
+        undefined -> current()
+    end.
 
 %% @doc Begins a callback.
 -spec enter(address(), #run{}, holt_entity_delivery:couriers()) -> ok.
@@ -157,7 +176,7 @@ delete() ->
             outside_callback
     end.
 
-%% @doc Returns the id of the request that the callback handles.
+%% @doc Returns the id of the request that the callback handles, or that of the calling task.
 -spec request_id() -> binary() | outside_callback.
 request_id() ->
     case get(?KEY) of
@@ -165,10 +184,24 @@ request_id() ->
             _ = put(?KEY, Context#context{run = Run#run{source = {make_ref(), os:system_time()}}}),
             request_id();
         #context{run = Run} when ?IS_COLLECTING(Run) ->
-            Digest = erlang:md5(term_to_binary(Run#run.source, [{minor_version, 2}])),
-            string:lowercase(binary:encode_hex(Digest));
+            digest(Run#run.source);
         _Outside ->
-            outside_callback
+            case get(?TASK_KEY) of
+                {_Address, Source} -> digest(Source);
+                undefined -> outside_callback
+            end
+    end.
+
+-spec digest(Source :: term()) -> binary().
+digest(Source) ->
+    string:lowercase(binary:encode_hex(erlang:md5(term_to_binary(Source, [{minor_version, 2}])))).
+
+%% @doc Returns the tasks as the callback has found them, but for that whose outcome it handles.
+-spec tasks() -> #{Name :: term() => holt_entity:task()} | outside_callback.
+tasks() ->
+    case get(?KEY) of
+        #context{run = #run{alarm = Key, schedule = All}} -> holt_entity_tasks:describe(Key, All);
+        _Outside -> outside_callback
     end.
 
 %% @doc Returns the named alarms as the callback has found them, but for that which it handles.

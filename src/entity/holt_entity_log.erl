@@ -27,6 +27,11 @@ notice(#{name := Name}, Id, {after_save_failed, Why}) ->
 notice(#{name := Name}, Id, {alarm_survived, Key, Why, Ms}) ->
     ok = holt_entity_failures:note(Name, Id, Why),
     alarm_survived(Name, Id, Key, Why, Ms);
+notice(#{name := Name}, Id, {task_failed, Task, Why, {Attempt, _Of} = Attempts}) ->
+    Metadata = #{task => Task, attempt => Attempt, reason => Why},
+    ok = event(Name, Id, task_failure, #{count => 1, failures => Attempt}, Metadata),
+    ok = holt_entity_failures:note(Name, Id, Why),
+    task_failed(Name, Id, Task, Why, Attempts);
 notice(#{name := Name}, Id, {discarded, What}) ->
     discarded(Name, Id, What);
 notice(#{name := Name}, Id, overloaded) ->
@@ -118,14 +123,40 @@ describe({cast, {Type, To}, Cast}) ->
     ["its stored cast to ", subject(Type, To), ": ", holt_error:show(Message, 100)];
 describe({alarm, unnamed}) ->
     "its alarm";
+describe({alarm, {task, Name}}) ->
+    ["its task ", holt_error:show(Name, 10)];
 describe({alarm, {named, Name}}) ->
     ["its alarm ", holt_error:show(Name, 10)].
 
 -spec alarm_failed(module(), Id :: term(), holt_entity_schedule:key(), term(), Figures :: map()) ->
     ok.
 alarm_failed(Name, Id, Key, Why, Figures) ->
-    Metadata = maps:from_list([{reason, Why} | [{alarm, Alarm} || {named, Alarm} <- [Key]]]),
+    Metadata =
+        case Key of
+            unnamed -> #{reason => Why};
+            {named, Alarm} -> #{reason => Why, alarm => Alarm};
+            {task, Task} -> #{reason => Why, task => Task}
+        end,
     event(Name, Id, alarm_failure, Figures, Metadata).
+
+-spec task_failed(module(), Id :: term(), Task :: term(), term(), {integer(), integer()}) -> ok.
+task_failed(Name, Id, Task, Why, {Attempt, Of}) ->
+    case may_say(Name, Id, callbacks) of
+        true ->
+            ?LOG_ERROR(
+                "holt: entity ~ts: its task ~ts has failed in attempt ~b of ~b: ~ts",
+                [subject(Name, Id), holt_error:show(Task, 10), Attempt, Of, explain(Why)],
+                meta(Name, Id, with_crash_reason(Why))
+            );
+        false ->
+            ok
+    end.
+
+-spec repeated(holt_entity_schedule:key(), holt_entity:failure()) -> unicode:chardata().
+repeated({task, _} = Key, Why) when element(1, Why) =/= undefined_function ->
+    ["the handler of ", describe({alarm, Key})];
+repeated(Key, _Why) ->
+    describe({alarm, Key}).
 
 -spec alarm_survived(module(), Id :: term(), holt_entity_schedule:key(), term(), integer()) -> ok.
 alarm_survived(Name, Id, Key, Why, Ms) ->
@@ -133,7 +164,7 @@ alarm_survived(Name, Id, Key, Why, Ms) ->
         may_say(Name, Id, states) andalso
             ?LOG_ERROR(
                 "holt: entity ~ts keeps its state, and runs ~ts again in ~b ms: ~ts",
-                [subject(Name, Id), describe({alarm, Key}), Ms, explain(Why)],
+                [subject(Name, Id), repeated(Key, Why), Ms, explain(Why)],
                 meta(Name, Id, with_crash_reason(Why))
             ),
     ok.
@@ -343,6 +374,20 @@ explain({too_many_alarms, Count, Max}) ->
     io_lib:format("it would have ~b named alarms, over the limit of ~b; ~s", [
         Count, Max, "cancel some, or spread them over more entities"
     ]);
+explain({no_callback, handle_info}) ->
+    "a task has ended; define handle_info/2 for its outcome";
+explain({bad_task, Task, Problem}) ->
+    ["it cannot set the task ", holt_error:show(Task, 10), ": ", task_problem(Problem)];
+explain({undefined_function, _} = Problem) ->
+    task_problem(Problem);
+explain({too_many_tasks, Count, Max}) ->
+    io_lib:format("it would have ~b tasks, over the limit of ~b; ~s", [
+        Count, Max, "spread them over more entities"
+    ]);
+explain({older_members, Nodes}) ->
+    ["it set a task while ", holt_error:show(Nodes, 20), " run holt 0.7.0; upgrade them first"];
+explain(node_lost) ->
+    "its node was lost";
 explain({unindexable, Why}) ->
     ["its new state cannot be indexed: ", holt_entity_fields:explain(Why)];
 explain({context_too_large, Bytes, Max}) ->
@@ -373,6 +418,23 @@ explain({crashed, {Reason, [{_, _, _, _} | _] = Stack}}) ->
 explain({crashed, Reason}) ->
     ["it crashed: ", holt_error:show(Reason, 30)];
 explain(Other) ->
+    holt_error:show(Other, 20).
+
+%% A redacted problem may have any form.
+-spec task_problem(holt_task_action:problem() | term()) -> unicode:chardata().
+task_problem(bad_name) ->
+    "give it a name that is valid as an id";
+task_problem({bad_function, Term}) ->
+    ["it has ", holt_error:show(Term, 20), "; give a tuple of module, function and arguments"];
+task_problem({undefined_function, {Module, Function, Arity}}) ->
+    Format = "~ts does not export ~tw/~w; define that function, and make it public",
+    io_lib:format(Format, [holt_error:name(Module), Function, Arity]);
+task_problem({unstorable_argument, Term}) ->
+    ["its arguments have ", holt_error:show(Term, 10), ", which cannot be stored; pass plain data"];
+task_problem({bad_option, Term}) ->
+    Expected = "give attempts from 1 on, and a timeout in milliseconds from 1 on or infinity",
+    ["it has the option ", holt_error:show(Term, 10), "; ", Expected];
+task_problem(Other) ->
     holt_error:show(Other, 20).
 
 -spec alarm_hint(Result :: term()) -> string().

@@ -14,13 +14,15 @@
     | entity_refusals
     | entity_alarms_overdue
     | entity_handler_queue
+    | entity_tasks_running
+    | entity_task_queue
     | entity_activations
     | entity_activation_crashes
     | slow_callbacks.
 
 -spec new() -> counters().
 new() ->
-    counters:new(7, []).
+    counters:new(9, []).
 
 -spec index(counted()) -> pos_integer().
 index(entity_saves) -> 1;
@@ -29,7 +31,9 @@ index(entity_alarms_overdue) -> 3;
 index(entity_handler_queue) -> 4;
 index(slow_callbacks) -> 5;
 index(entity_activations) -> 6;
-index(entity_activation_crashes) -> 7.
+index(entity_activation_crashes) -> 7;
+index(entity_tasks_running) -> 8;
+index(entity_task_queue) -> 9.
 
 -spec add(module() | holt_entity_config:config(), counted(), integer()) -> ok.
 add(#{counters := Counters}, Metric, Amount) ->
@@ -67,6 +71,8 @@ metrics() ->
         {entity_refusals, counter, calls, <<"Requests that entities refused as overloaded">>},
         {entity_store_queue, gauge, processes, <<"Entities that wait for the store">>},
         {entity_handler_queue, gauge, processes, <<"Entities that wait for their concurrency">>},
+        {entity_tasks_running, gauge, processes, <<"Tasks that run on this node">>},
+        {entity_task_queue, gauge, processes, <<"Tasks that wait for their concurrency">>},
         {entity_alarms_overdue, gauge, rows, <<"Alarms of this node that are two polls late">>},
         {entity_casts_failing, gauge, receivers, <<"Receivers whose stored casts keep failing">>}
     ].
@@ -82,7 +88,9 @@ samples(Name) ->
                 entity_saves,
                 entity_refusals,
                 entity_alarms_overdue,
-                entity_handler_queue
+                entity_handler_queue,
+                entity_tasks_running,
+                entity_task_queue
             ],
             [
                 {states_discarded, none, holt_store_map_conflicts:discarded(Name)},

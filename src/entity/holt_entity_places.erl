@@ -5,13 +5,15 @@
 %%
 %% While the store fails its checks, no place is granted: the handlers would have their effects, and
 %% then have to run again.
+%%
+%% A second process of this module grants as many places to the runners of tasks.
 -module(holt_entity_places).
 
 -behaviour(gen_server).
 
 -export([child_specs/1, start_link/1]).
 %% For entities
--export([watch/1, ask/2, ask_again/2, leave/1]).
+-export([for_tasks/1, watch/1, ask/2, ask_again/2, leave/1]).
 %% For the poller
 -export([room/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
@@ -35,8 +37,18 @@
 }).
 
 -spec child_specs(config()) -> [supervisor:child_spec()].
-child_specs(#{concurrency := infinity}) -> [];
-child_specs(Config) -> [#{id => places, start => {?MODULE, start_link, [Config]}}].
+child_specs(#{concurrency := infinity}) ->
+    [];
+child_specs(Config) ->
+    [
+        #{id => places, start => {?MODULE, start_link, [Config]}},
+        #{id => task_places, start => {?MODULE, start_link, [for_tasks(Config)]}}
+    ].
+
+%% @doc Returns the configuration with which the other functions use the places of tasks.
+-spec for_tasks(config()) -> config().
+for_tasks(#{name := Type} = Config) ->
+    Config#{places := holt_atom:derive("holt.", Type, ".tasks"), gauge => entity_task_queue}.
 
 -spec start_link(config()) -> gen_server:start_ret().
 start_link(#{places := Name} = Config) ->
@@ -143,7 +155,7 @@ notify(Granted, #data{entities = Entities}) ->
     ok.
 
 -spec publish(#data{}) -> #data{}.
-publish(#data{config = #{name := Type}, queue = Queue} = Data) ->
+publish(#data{config = #{name := Type} = Config, queue = Queue} = Data) ->
     Waiting = holt_place_queue:waiting(alarm, Queue) + holt_place_queue:waiting(cast, Queue),
-    ok = holt_entity_metrics:set(Type, entity_handler_queue, Waiting),
+    ok = holt_entity_metrics:set(Type, maps:get(gauge, Config, entity_handler_queue), Waiting),
     Data.

@@ -50,6 +50,7 @@
 ]).
 -define(HAS_DATA(Why),
     ({element(1, Why), tuple_size(Why)} =:= {crashed, 2} orelse
+        {element(1, Why), tuple_size(Why)} =:= {bad_task, 3} orelse
         {element(1, Why), tuple_size(Why)} =:= {bad_return, 3})
 ).
 

@@ -1,6 +1,6 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Records the stored casts and alarms that keep failing.
+%% @doc Records the stored casts and alarms that keep failing.  A task counts as an alarm.
 %%
 %% Each node has a table of the failures that it has seen.  An entry outlasts its courier, because a
 %% failing cast to the sender itself stops both.  It is removed when this node sees the work
@@ -182,8 +182,7 @@ covers(Alarm, Its) -> Alarm =:= Its.
 %% @doc Returns what an entry is stored under: a stream, or an alarm of an entity.
 -spec key(ref()) -> key().
 key({_Sender, {cast, Stream, _Number}}) -> {cast, Stream};
-key({Entity, {alarm, {_Due, Name}}}) -> {alarm, {Entity, {named, Name}}};
-key({Entity, {alarm, _Due}}) -> {alarm, {Entity, unnamed}}.
+key({Entity, Alarm}) -> {alarm, {Entity, holt_entity_repair:key(Alarm)}}.
 
 %% @doc Removes the entries of a type that starts anew.
 -spec clear(module()) -> ok.
@@ -234,12 +233,12 @@ local(Type, Owner, Limit) ->
     [describe(Entry) || {_, Key} <- lists:sublist(Ranked, Limit), Entry <- lookup(Key)].
 
 -spec describe(#entry{}) -> holt_entity:stuck().
-describe(#entry{key = {Kind, _}, ref = {Sender, _} = Ref, failure = Failure} = Entry) ->
+describe(#entry{key = Key, ref = {Sender, _} = Ref, failure = Failure} = Entry) ->
     #{
-        kind => Kind,
+        kind => kind(Key),
         sender => shown(Sender),
         receiver => shown(map_get(receiver, Failure)),
-        message => message(Ref, Failure),
+        message => message(Key, Failure),
         waiting => map_get(waiting, Failure),
         attempts => Entry#entry.attempts,
         last_error => map_get(why, Failure),
@@ -247,9 +246,14 @@ describe(#entry{key = {Kind, _}, ref = {Sender, _} = Ref, failure = Failure} = E
         ref => Ref
     }.
 
--spec message(ref(), failure()) -> term().
-message(_Ref, #{cast := Cast}) -> binary_to_term(Cast);
-message({_, {alarm, {_Due, Name}}}, _Failure) -> {alarm, Name};
+-spec kind(key()) -> cast | alarm | task.
+kind({alarm, {_Entity, {task, _}}}) -> task;
+kind({Kind, _}) -> Kind.
+
+-spec message(key(), failure()) -> term().
+message(_Key, #{cast := Cast}) -> binary_to_term(Cast);
+message({alarm, {_, {named, Name}}}, _Failure) -> {alarm, Name};
+message({alarm, {_, {task, Name}}}, _Failure) -> {task, Name};
 message(_Unnamed, _Failure) -> alarm.
 
 -spec shown(address()) -> address().

@@ -9,7 +9,7 @@
 
 -type address() :: holt_entity_outbox:address().
 -type noted() :: holt_sandbox_work:noted().
-%% `tried': a stored cast that has failed counts as done.
+%% `tried': a stored cast that has failed counts as done, and so does a task that takes long.
 -type goal() :: tried | applied.
 
 %% @doc Makes a request, and then waits for the continuations, due alarms and casts that it has
@@ -90,6 +90,11 @@ await_one({{alarm, {Type, Id} = Entity}, _} = Noted, Owner, _Goal, Deadline) ->
         _RunOrFailed ->
             await_done(Entity, Noted, Owner, Deadline)
     end;
+await_one({{task, {Runner, Entity, BeganMs}}, _} = Noted, Owner, Goal, Deadline) ->
+    case holt_sandbox_work:await_exit(Runner, task_deadline(Goal, BeganMs, Deadline)) of
+        true -> await_done(Entity, Noted, Owner, Deadline);
+        false -> Goal =:= tried
+    end;
 await_one({{called, Entity}, _} = Noted, Owner, _Goal, Deadline) ->
     await_done(Entity, Noted, Owner, Deadline);
 await_one({{queued, {Sender, Receiver}}, _} = Noted, Owner, _Goal, Deadline) ->
@@ -99,6 +104,14 @@ await_one({{queued, {Sender, Receiver}}, _} = Noted, Owner, _Goal, Deadline) ->
         timeout ->
             false
     end.
+
+%% The task may be waiting for the test, or for an alarm that is to cancel it.
+-spec task_deadline(goal(), BeganUnixMs :: integer(), Deadline) -> Deadline when
+    Deadline :: holt_deadline:deadline().
+task_deadline(applied, _BeganMs, Deadline) ->
+    Deadline;
+task_deadline(tried, BeganMs, Deadline) ->
+    min(Deadline, holt_deadline:new(max(0, BeganMs + ?CALL_MS - os:system_time(millisecond)))).
 
 %% The note stays through the continuations, since another process of the test may wait for it too.
 -spec await_done(address(), noted(), Owner :: pid(), holt_deadline:deadline()) -> true.

@@ -27,6 +27,7 @@
     {entity | courier, pid()}
     | {queued, {Sender :: pid(), Receiver :: address()}}
     | {alarm | called, address()}
+    | {task, {Runner :: pid(), address(), BeganUnixMs :: integer()}}
     | due().
 -type due() :: {due, UnixMs :: integer(), address()}.
 -type noted() :: {work(), Stamp :: pos_integer()}.

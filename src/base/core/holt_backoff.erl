@@ -7,7 +7,7 @@
 
 -export_type([policy/0]).
 
--type policy() :: {FirstMs :: pos_integer(), Factor :: 2..4, MaxMs :: pos_integer()}.
+-type policy() :: {FirstMs :: pos_integer(), Factor :: 2..6, MaxMs :: pos_integer()}.
 
 %% @doc Returns the pause after a failure that so many others have preceded.
 -spec pause(Earlier :: non_neg_integer(), policy()) -> pos_integer().

@@ -6,7 +6,7 @@
 %% For the configuration
 -export([parse/1, are_keys/1]).
 %% For any sender
--export([wrap/2]).
+-export([wrap/2, capture/1]).
 %% For the entity
 -export([new/0, restore/4, note_result/2, reset/2, note_save/3, saved/5]).
 
@@ -76,6 +76,11 @@ wrap(Message, #{context := [_ | _] = Modules} = Config) ->
     holt_entity_envelope:wrap(Message, capture(capture, Modules, Config));
 wrap(Message, _Config) ->
     Message.
+
+%% @doc Returns the calling process's context.
+-spec capture(config()) -> holt_entity_envelope:context().
+capture(#{context := Modules} = Config) ->
+    capture(capture, Modules, Config).
 
 -spec capture(capture | capture_alarm, modules(), config()) -> holt_entity_envelope:context().
 capture(Function, Modules, Config) ->

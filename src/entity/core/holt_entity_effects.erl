@@ -20,7 +20,7 @@
 %% A handler's `receive' may have taken the message of a timer that is so late.
 -define(LOST_MS, 100).
 
--type timer() :: idle | alarm | timeout | deferred | tidy | stall | wait | part.
+-type timer() :: idle | alarm | task | timeout | deferred | tidy | stall | wait | part.
 %% A message to the courier of a stream.  It waits in the writer as a reply does, so the courier
 %% gets it when the row is stored, even during a later callback, and never if the save fails.
 -type release() :: {holt_entity_outbox:stream(), holt_entity_courier:order()}.
@@ -113,9 +113,9 @@ send([{From, Reply, _} | Waiters], Machine) -> add({reply, From, Reply}, send(Wa
 job(#request{class = Class} = Request, #machine{now = #now{ms = Now}} = Machine) ->
     Until = until(Request, Now),
     Job = #job{operation = none, class = Class, until = min(Until, Now + ?REPEAT_MS_MAX)},
-    %% A refused write stops the entity, whose deferred calls would be lost.
+    %% A refused write stops the entity, whose deferred calls and attempts would be lost.
     case holt_entity_admission:decide(Request#request.origin, store) of
-        refuse when map_size(Machine#machine.deferred) =:= 0 -> Job#job{deadline = Until};
+        refuse when ?OWES_NOTHING(Machine) -> Job#job{deadline = Until};
         _ -> Job
     end.
 
@@ -233,10 +233,10 @@ alarm_in(#machine{state = State, now = #now{unix_ms = Now}}) ->
         At -> min(max(0, At - Now), ?ALARM_MS_MAX)
     end.
 
-%% @doc Notes a use for `max_active'.  An entity that has deferred a reply is not evicted.  Nor is
-%% one that waits for a place, whose senders would activate it again at once.
+%% @doc Notes a use for `max_active'.  An entity that owes a reply or runs a task is not evicted.
+%% Nor is one that waits for a place, whose senders would activate it again at once.
 -spec touch(#machine{}) -> #machine{}.
 touch(#machine{config = #{max_active := infinity}} = Machine) ->
     Machine;
-touch(#machine{deferred = Deferred, parking = Parking} = Machine) ->
-    add({used, map_size(Deferred) =:= 0 andalso Parking =:= unused}, Machine).
+touch(#machine{parking = Parking} = Machine) ->
+    add({used, ?OWES_NOTHING(Machine) andalso Parking =:= unused}, Machine).

@@ -61,19 +61,22 @@ ahead_of(#request{yielded = done}, _Machine) ->
 
 %% @doc Runs the handler of a request's alarm.
 -spec run(#request{}, #machine{}) -> #machine{}.
-run(#request{alarm = Key} = Request, #machine{config = #{name := Type}, id = Id} = Machine) ->
+run(#request{alarm = Key, chain = Chain} = Request, #machine{now = #now{ms = Now}} = Machine) ->
+    #run{due_at = At} = Run = handler(Key, Machine),
+    Running = Request#request{operation = alarm, due_at = At, began_ms = Now},
+    holt_entity_effects:run(Run#run{alarm = Key, chain = Chain}, Running, Machine).
+
+-spec handler(holt_entity_schedule:key(), #machine{}) -> #run{}.
+handler({task, Name}, Machine) ->
+    holt_entity_tasks:outcome_run(Name, Machine);
+handler(Key, #machine{config = #{name := Type}, id = Id} = Machine) ->
     Row = row(Machine),
     At = holt_entity_schedule:time(Key, Row),
     Arguments = [Name || {named, Name} <- [Key]],
-    Run = (holt_entity_effects:new_run(handle_alarm, Arguments, Machine))#run{
-        alarm = Key,
+    (holt_entity_effects:new_run(handle_alarm, Arguments, Machine))#run{
         due_at = At,
-        source = {Type, holt_entity_key:encode(Id), At, holt_entity_schedule:mark(Key, Row)},
-        chain = Request#request.chain
-    },
-    #now{ms = Now} = Machine#machine.now,
-    Running = Request#request{operation = alarm, due_at = At, began_ms = Now},
-    holt_entity_effects:run(Run, Running, Machine).
+        source = {Type, holt_entity_key:encode(Id), At, holt_entity_schedule:mark(Key, Row)}
+    }.
 
 %% @doc Follows a callback's result.  An alarm that it has ended may be listed as failing, and the
 %% next one needs the timer.
@@ -88,7 +91,8 @@ note_changes(Before, Request, #machine{state = State} = Machine) ->
 
 -spec changed(holt_entity_row:row(), Ran :: [holt_entity_schedule:key()], #request{}, #machine{}) ->
     #machine{}.
-changed(Before, Ran, Request, Machine) ->
+changed(Before, Ran, Request, Committed) ->
+    Machine = holt_entity_tasks:follow(Committed),
     Ended = lists:usort(Ran ++ ended(Before, row(Machine))),
     note_ended(Ended, rearm(holt_entity_steps:note_changes(Before, Request, Machine))).
 
@@ -111,7 +115,7 @@ rearm(Machine) ->
     end.
 
 %% @doc Takes the failure of an alarm's handler, and saves its pause.  The entity then stops, as
-%% after any other failure, unless it has named alarms, which a stop would delay.
+%% after any other failure, unless it has named alarms or tasks, which a stop would delay.
 -spec failed(holt_entity:failure(), #request{}, #machine{}) -> #machine{}.
 failed(Why, #request{alarm = Key} = Request, #machine{config = Config, state = State} = Machine) ->
     #machine{seed = Seed, counter = Counter, now = #now{unix_ms = Now}} = Machine,
@@ -121,7 +125,7 @@ failed(Why, #request{alarm = Key} = Request, #machine{config = Config, state = S
     Notice = {alarm_paused, Key, holt_entity_schedule:time(Key, Row), Why, Figures},
     Paused = Machine#machine{state = holt_entity_state:set_row(Row, State)},
     Saved = save_pause(Why, Request, holt_entity_effects:add({emit, Notice}, Paused)),
-    case holt_entity_schedule:has_named(Row) of
+    case holt_entity_schedule:has_named(Row) orelse holt_entity_schedule:has_tasks(Row) of
         true -> rearm(holt_entity_effects:add({emit, {alarm_survived, Key, Why, Ms}}, Saved));
         false -> holt_entity_stop:fail(Why, Saved)
     end.
@@ -134,7 +138,7 @@ save_pause(Why, #request{origin = call} = Request, Machine) ->
 save_pause(_Why, Request, #machine{config = Config, id = Id, now = Now} = Machine) ->
     Due = holt_entity_due:of_row(row(Machine), Id, Now#now.unix_ms, Config),
     Answer =
-        case holt_entity_streams:has_unsent(Machine) of
+        case keeps_row_due(Machine) of
             true -> {later, 0};
             false -> {paused, holt_entity_effects:alarm_in(Machine), Due}
         end,
@@ -152,12 +156,17 @@ outlook(#machine{state = State, freshness = Freshness, now = #now{unix_ms = Now}
     AlarmMs = holt_entity_effects:alarm_in(Machine),
     IsCurrent = holt_entity_freshness:good_until(Freshness) =/= none,
     IsParked = is_map_key(blank, Marks) andalso Machine#machine.parking =/= unused,
-    HasCasts = IsParked orelse holt_entity_streams:has_unsent(Machine),
-    case {HasCasts, holt_entity_schedule:earliest(Row) =< Now} of
+    case {IsParked orelse keeps_row_due(Machine), holt_entity_schedule:earliest(Row) =< Now} of
         {true, _} when IsCurrent -> {waiting, AlarmMs, Machine#machine.self};
         {_, true} when IsCurrent -> {paused, AlarmMs, holt_entity_state:stored_due(State)};
         _ -> {later, AlarmMs}
     end.
+
+%% The poller has to watch a process that has such work.
+-spec keeps_row_due(#machine{}) -> boolean().
+keeps_row_due(Machine) ->
+    holt_entity_streams:has_unsent(Machine) orelse
+        map_size(holt_entity_schedule:taken(row(Machine))) > 0.
 
 %% @doc Leaves a due alarm in the store if only that would keep the entity active.  Otherwise the
 %% request is a wake.

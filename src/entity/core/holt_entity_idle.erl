@@ -2,8 +2,8 @@
 %% @private
 %% @doc Decides when {@link holt_entity_machine} passivates an entity that is not used.
 %%
-%% Thousands of entities may wait for hours, for a place or for their stored casts.  They have no
-%% timer meanwhile, and get one again when that wait is over.
+%% Thousands of entities may wait for hours, for a place, a task or their stored casts.  They have
+%% no timer meanwhile, and get one again when that wait is over.
 -module(holt_entity_idle).
 
 -export([started/1, await_call/2, arm/1, rest/1, expired/1, is_busy/1]).
@@ -47,6 +47,8 @@ expired(#machine{used_ms = UsedMs, state = State, now = #now{ms = Now}} = Machin
     end.
 
 -spec look_again(#machine{}) -> #machine{}.
+look_again(#machine{attempts = Attempts} = Machine) when map_size(Attempts) > 0 ->
+    Machine;
 look_again(Machine) ->
     case holt_entity_parking:keeps_active(Machine) orelse holt_entity_streams:has_unsent(Machine) of
         true -> Machine;
@@ -68,7 +70,7 @@ busy_ms(#machine{waits = {check, _, _}}) -> ?BUSY_MS;
 busy_ms(Machine) -> max(idle_ms(Machine), ?BUSY_MS).
 
 -spec is_busy(#machine{}) -> boolean().
-is_busy(#machine{agenda = Agenda, deferred = Deferred, pace = Pace} = Machine) ->
-    Agenda =/= [] orelse map_size(Deferred) > 0 orelse holt_entity_pace:waiting(Pace) > 0 orelse
+is_busy(#machine{agenda = Agenda, pace = Pace} = Machine) ->
+    Agenda =/= [] orelse not ?OWES_NOTHING(Machine) orelse holt_entity_pace:waiting(Pace) > 0 orelse
         Machine#machine.waits =/= none orelse holt_entity_streams:is_busy(Machine) orelse
         holt_entity_parking:keeps_active(Machine).

@@ -5,6 +5,11 @@
 %% How often an entity that has deferred calls drops those that nobody waits for.
 -define(DEFERRED_MS, 1000).
 
+%% A stop would cut off neither a deferred call nor the attempt of a task.
+-define(OWES_NOTHING(Machine),
+    (map_size(Machine#machine.deferred) =:= 0 andalso map_size(Machine#machine.attempts) =:= 0)
+).
+
 %% The monotonic and the Unix time before which a call needs no stage, and its callback.
 -type shortcut() :: {UntilMs :: integer(), holt_store:due(), #run{}} | none.
 
@@ -46,7 +51,9 @@
     rest = none :: holt_entity_steps:rest(),
     %% The calls that await a reply, by their tags, with their deadlines.
     deferred = #{} :: #{integer() => {#request{}, Ms :: integer()}},
-    %% The entity stops as soon as it has answered those, and takes no further call by id.
+    attempts = #{} :: holt_entity_tasks:attempts(),
+    %% The entity stops as soon as those calls and attempts have ended.  It takes further calls by
+    %% id only while it has an attempt.
     parting = none :: none | shutdown | {shutdown, process_redistribution},
     used_ms :: integer(),
     %% For holt_entity_shortcut.  It is `unknown' after each step.

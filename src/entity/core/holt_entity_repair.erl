@@ -1,16 +1,18 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc How {@link holt_entity_machine} retries or discards one of its stored casts, or an alarm.
+%% @doc How {@link holt_entity_machine} retries or discards one of its stored casts, alarms or tasks.
 %%
 %% Neither runs a callback first, so both work on an entity whose state cannot be restored.  The
 %% reply is `done', or `not_found' if the cast or that alarm has left the row.
 -module(holt_entity_repair).
 
--export([item/2, repair/2]).
+-export([item/2, key/1, repair/2]).
 
 -export_type([operation/0, item/0]).
 
 -include("holt_entity_machine.hrl").
+
+-define(TASK, '$holt_task').
 
 -type operation() :: {repair, retry | discard, item()}.
 %% A cast is named only while it is the first of its stream, so all before it are applied.
@@ -18,9 +20,16 @@
     {cast, holt_entity_outbox:stream(), Number :: pos_integer()}
     | {alarm, (Due :: integer()) | {Due :: integer(), Name :: term()}}.
 
+%% @doc A task has the form of a named alarm, which release 0.7.0 can list.
 -spec item(holt_entity_schedule:key(), Due :: integer()) -> item().
 item(unnamed, Due) -> {alarm, Due};
+item({task, Name}, Due) -> {alarm, {Due, {?TASK, Name}}};
 item({named, Name}, Due) -> {alarm, {Due, Name}}.
+
+-spec key(item()) -> holt_entity_schedule:key().
+key({alarm, {_Due, {?TASK, Name}}}) -> {task, Name};
+key({alarm, {_Due, Name}}) -> {named, Name};
+key({alarm, _Due}) -> unnamed.
 
 -spec repair(#request{}, #machine{}) -> #machine{}.
 repair(#request{operation = {repair, Action, Item}} = Request, #machine{state = State} = Machine) ->
@@ -37,9 +46,9 @@ find(_Action, {cast, Stream, Number}, State) ->
         {ok, Receiver, Cast} -> {ok, {cast, Receiver, Cast}};
         error -> error
     end;
-find(_Action, {alarm, {Due, Name}}, State) ->
-    case holt_entity_schedule:time({named, Name}, holt_entity_state:row(State)) of
-        Due -> {ok, {alarm, {named, Name}}};
+find(_Action, {alarm, {Due, _Name}} = Item, State) ->
+    case holt_entity_schedule:time(key(Item), holt_entity_state:row(State)) of
+        Due -> {ok, {alarm, key(Item)}};
         _OtherOrNone -> error
     end;
 %% A poller that cannot wake an entity knows only when its row is due.  That time must not discard a
@@ -85,7 +94,8 @@ discard({cast, Stream, Number}, {cast, Receiver, _} = Found, Request, Machine) -
     save(Found, [{Stream, {skip, Number}}], Request, Next);
 discard({alarm, _Due}, {alarm, Key} = Found, Request, #machine{state = State} = Machine) ->
     {ok, Next} = holt_entity_state:set_alarms([{Key, none}], none, State),
-    save(Found, [], Request, holt_entity_effects:arm_alarm(Machine#machine{state = Next})).
+    Followed = holt_entity_tasks:follow(Machine#machine{state = Next}),
+    save(Found, [], Request, holt_entity_effects:arm_alarm(Followed)).
 
 -spec save(holt_entity_machine:discarded(), [holt_entity_effects:release()], #request{}, Machine) ->
     Machine

@@ -12,6 +12,7 @@
 %% holt_entity_callback converts a `DateTime' before the machine gets it.
 -type action() ::
     {alarm, holt_entity_schedule:key(), time()}
+    | {task, Name :: term(), holt_task_action:setting() | cancel}
     | {timeout, timeout()}
     | hibernate
     | save
@@ -29,7 +30,8 @@ parse(Callback, Result) ->
     try
         {ok, outcome(Callback, Result)}
     catch
-        throw:invalid -> {error, {bad_return, Callback, Result}}
+        throw:invalid -> {error, {bad_return, Callback, Result}};
+        throw:{bad_task, _Name, _Problem} = Why -> {error, Why}
     end.
 
 -spec outcome(Callback :: atom(), Result :: term()) -> #outcome{}.
@@ -54,10 +56,19 @@ actions(Action) -> [action(Action)].
 action({alarm, When}) -> {alarm, unnamed, time(When)};
 action({alarm, Name, When}) -> {alarm, name(Name), time(When)};
 action(Ms) when Ms =:= infinity; is_integer(Ms), Ms >= 0, Ms < 1 bsl 32 -> {timeout, Ms};
+action({task, Name, _} = Action) -> task(Name, Action);
+action({task, Name, _, _} = Action) -> task(Name, Action);
 action(hibernate) -> hibernate;
 action(save) -> save;
 action({continue, _} = Action) -> Action;
 action(_Other) -> throw(invalid).
+
+-spec task(Name :: term(), Action :: tuple()) -> action().
+task(Name, Action) ->
+    case holt_task_action:parse(Action) of
+        {ok, Setting} -> {task, Name, Setting};
+        {error, Problem} -> throw({bad_task, Name, Problem})
+    end.
 
 -spec name(term()) -> holt_entity_schedule:key().
 name(Name) ->

@@ -4,7 +4,11 @@
 %%
 %% ```
 %%   format 1:  "holt" | 1 | CRC-32 of the rest | {Version, State, Alarm, Entries, Horizon}
+%%   format 2:  "holt" | 2 | CRC-32 of the rest | {that tuple, Schedule, Tasks}
 %% '''
+%%
+%% Only a row with tasks (holt_entity_tasks) has format 2.  Release 0.7.0 cannot decode it, and so
+%% never writes it.
 %%
 %% The tuple is in the external term format.  `Entries' is a map:
 %%
@@ -38,7 +42,7 @@
 %% begin with an atom, since an atom is greater than any time.
 -module(holt_entity_row).
 
--export([blank/1, placeholder/0, encode/1, decode/1, without_casts/1]).
+-export([blank/1, placeholder/0, encode/1, decode/1, without_backlog/1]).
 
 -export_type([row/0, ticket/0, receipt/0, marks/0]).
 
@@ -66,6 +70,7 @@
 }.
 
 -define(FORMAT, 1).
+-define(TASKS_FORMAT, 2).
 -define(MARKS, {0, marks}).
 -define(ALARMS, '$holt_alarms').
 -define(ALARMS_VERSION, 100000000000000000000).
@@ -91,15 +96,43 @@ blank(Version) ->
 placeholder() ->
     encode(blank(1 bsl 62)).
 
--spec without_casts(row()) -> row().
-without_casts(Row) ->
-    Row#{outbox := holt_entity_outbox:new(), inbox := holt_entity_inbox:new()}.
+%% @doc Leaves out what does not count towards `state_bytes_max'.
+-spec without_backlog(row()) -> row().
+without_backlog(Row) ->
+    Bare = holt_entity_schedule:without_outcomes(Row),
+    Bare#{outbox := holt_entity_outbox:new(), inbox := holt_entity_inbox:new()}.
 
 -spec encode(row()) -> binary().
-encode(#{horizon := Horizon} = Row) ->
-    #{version := Version, state := State, alarm := Alarm} = Packed = pack(Row),
-    Body = term_to_binary({Version, State, Alarm, entries(Packed), Horizon}, [{minor_version, 2}]),
-    iolist_to_binary([<<"holt", ?FORMAT, (erlang:crc32(Body)):32>>, Body]).
+encode(#{schedule := Schedule} = Row) ->
+    case holt_entity_schedule:tasks(Schedule) of
+        None when map_size(None) =:= 0 ->
+            seal(?FORMAT, to_tuple(pack(Row)));
+        Tasks ->
+            seal(?TASKS_FORMAT, {to_tuple(Row), holt_entity_schedule:to_binary(Schedule), Tasks})
+    end.
+
+-spec seal(Format :: byte(), tuple()) -> binary().
+seal(Format, Tuple) ->
+    Body = term_to_binary(Tuple, [{minor_version, 2}]),
+    iolist_to_binary([<<"holt", Format, (erlang:crc32(Body)):32>>, Body]).
+
+-spec to_tuple(row()) -> tuple().
+to_tuple(#{version := Version, state := State, alarm := Alarm, horizon := Horizon} = Row) ->
+    {Version, State, Alarm, entries(Row), Horizon}.
+
+-spec from_tuple(tuple(), holt_entity_schedule:schedule()) -> row().
+from_tuple({Version, State, Alarm, Entries, Horizon}, Schedule) ->
+    #{
+        version => Version,
+        state => State,
+        alarm => Alarm,
+        schedule => Schedule,
+        receipts => maps:filter(fun is_receipt/2, Entries),
+        horizon => Horizon,
+        marks => maps:get(?MARKS, Entries, #{}),
+        outbox => holt_entity_outbox:from_entries(Entries),
+        inbox => holt_entity_inbox:from_entries(Entries)
+    }.
 
 -spec pack(row()) -> row().
 pack(#{version := Version, state := State, alarm := Alarm, schedule := Schedule} = Row) ->
@@ -142,27 +175,19 @@ entries(#{receipts := Receipts, marks := Marks, outbox := Outbox, inbox := Inbox
     end.
 
 -spec decode(binary()) -> {ok, row()} | {error, {newer_format, byte()} | corrupt | unknown_term}.
-decode(<<"holt", ?FORMAT, Crc:32, Body/binary>>) ->
+decode(<<"holt", Format, Crc:32, Body/binary>>) when Format =< ?TASKS_FORMAT ->
     try erlang:crc32(Body) =:= Crc andalso binary_to_term(Body) of
-        {Version, State, Alarm, #{} = Entries, Horizon} ->
-            Row = #{
-                version => Version,
-                state => State,
-                alarm => Alarm,
-                schedule => holt_entity_schedule:new(),
-                receipts => maps:filter(fun is_receipt/2, Entries),
-                horizon => Horizon,
-                marks => maps:get(?MARKS, Entries, #{}),
-                outbox => holt_entity_outbox:from_entries(Entries),
-                inbox => holt_entity_inbox:from_entries(Entries)
-            },
-            {ok, unpack(Row)};
+        {_, _, _, #{}, _} = Tuple when Format =:= ?FORMAT ->
+            {ok, unpack(from_tuple(Tuple, holt_entity_schedule:new()))};
+        {{_, _, _, #{}, _} = Tuple, Encoded, #{} = Tasks} when Format =:= ?TASKS_FORMAT ->
+            Alarms = holt_entity_schedule:from_binary(Encoded),
+            {ok, from_tuple(Tuple, holt_entity_schedule:load_tasks(Tasks, Alarms))};
         _ ->
             {error, corrupt}
     catch
         error:badarg -> {error, unknown_term}
     end;
-decode(<<"holt", Format, _/binary>>) when Format > ?FORMAT ->
+decode(<<"holt", Format, _/binary>>) when Format > ?TASKS_FORMAT ->
     {error, {newer_format, Format}};
 decode(_Other) ->
     {error, corrupt}.

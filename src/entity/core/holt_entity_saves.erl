@@ -6,7 +6,7 @@
 
 -export([new/0, submit/3, restored/2, finished/2, failed/2]).
 -export([is_done/2, is_writing/1, is_awaited/1, is_far_ahead/1, are_merging/1]).
--export([has_failed/1, stored_value/2]).
+-export([has_failed/1, stored_value/2, last_write/1]).
 
 -export_type([saves/0]).
 
@@ -76,6 +76,9 @@ failed(Number, #saves{done = Done} = Saves) ->
 
 -spec is_done(Number :: pos_integer(), saves()) -> boolean().
 is_done(Number, #saves{done = Done}) -> Number =< Done.
+
+-spec last_write(saves()) -> non_neg_integer().
+last_write(#saves{written = Number}) -> Number.
 
 -spec is_writing(saves()) -> boolean().
 is_writing(#saves{written = Number, done = Done}) -> Number > Done.

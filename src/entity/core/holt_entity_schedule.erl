@@ -5,20 +5,29 @@
 %%
 %% A pause holds only under the start of the type, on some node, at which it began.  Any other may
 %% have newer code.  So the row stays due, and the poller of the next node finds it.
+%%
+%% Tasks ({@link holt_entity_tasks}) have times and pauses too, and a finished one runs as an alarm.
+%% One that the entity has taken is not due for it, but keeps the row due for a successor.
 -module(holt_entity_schedule).
 
 -export([new/0, to_binary/1, from_binary/1, has_named/1, named/2, count_max/0]).
 -export([time/2, first/1, earliest/1, indexed/2, next/4, is_due/3, mark/2, paused/1, failures/2]).
 -export([set/3, pause/4, pause_ms/3, resume/2, adopt/3]).
+-export([tasks/1, has_tasks/1, taken/1, starts/1, load_tasks/2, set_tasks/2, take/2, give_back/2]).
+-export([without_outcomes/1]).
 
--export_type([schedule/0, key/0]).
+-export_type([schedule/0, key/0, task_change/0]).
 
 -define(COUNT_MAX, 1000).
 -define(PAUSE_MS_MAX, 300000).
 %% Every save writes all alarms, so a longer list is compressed once, when it changes.
 -define(PLAIN_MAX, 32).
+%% The poller never finds the row of a task that ends within this time.
+-define(TAKEN_MS, 2000).
 
--type key() :: unnamed | {named, Name :: term()}.
+-type key() :: unnamed | {named | task, Name :: term()}.
+-type tasks() :: #{Name :: term() => holt_entity_tasks:task()}.
+-type task_change() :: {taken | free, holt_entity_tasks:task()} | none.
 -type row() :: holt_entity_row:row().
 -type alarm() :: {At :: integer(), Serial :: pos_integer(), Name :: term()}.
 
@@ -31,7 +40,10 @@
     pauses = #{} :: #{key() => {NotBefore :: integer(), Failures :: pos_integer()}},
     %% The start of the type, on some node, under which the pauses began.
     incarnation = none :: term(),
-    %% These follow from the rest: when the first named alarm may run, and the stored form.
+    %% The row stores the tasks beside the rest, but not which of them are taken.
+    tasks = #{} :: tasks(),
+    taken = #{} :: #{Name :: term() => []},
+    %% These follow from the rest: when the first named alarm or task may run, and the stored form.
     first = none :: holt_store:due(),
     encoded = <<>> :: binary()
 }).
@@ -63,6 +75,8 @@ to_binary(#schedule{encoded = Encoded}) ->
     Encoded.
 
 -spec from_binary(binary()) -> schedule().
+from_binary(<<>>) ->
+    #schedule{};
 from_binary(Encoded) ->
     {Named, Salt, Serial, Pauses, Incarnation} = binary_to_term(Encoded),
     #schedule{
@@ -76,13 +90,17 @@ from_binary(Encoded) ->
     }.
 
 -spec derive(schedule()) -> schedule().
-derive(#schedule{named = [], pauses = Pauses}) when map_size(Pauses) =:= 0 ->
-    #schedule{};
+derive(#schedule{named = [], pauses = Pauses} = Schedule) when map_size(Pauses) =:= 0 ->
+    with_first(#schedule{tasks = Schedule#schedule.tasks, taken = Schedule#schedule.taken});
 derive(#schedule{named = Named, salt = Salt, serial = Serial, pauses = Pauses} = Schedule) ->
     Stored = {Named, Salt, Serial, Pauses, Schedule#schedule.incarnation},
     Options = [{minor_version, 2} | [{compressed, 1} || length(Named) > ?PLAIN_MAX]],
-    Encoded = term_to_binary(Stored, Options),
-    Schedule#schedule{first = first_named(Named, Pauses), encoded = Encoded}.
+    with_first(Schedule#schedule{encoded = term_to_binary(Stored, Options)}).
+
+-spec with_first(schedule()) -> schedule().
+with_first(#schedule{named = Named, pauses = Pauses} = Schedule) ->
+    OfTasks = [not_before({task, Name}, At, Pauses) || {Name, #{at := At}} <- free(Schedule)],
+    Schedule#schedule{first = lists:min([first_named(Named, Pauses) | OfTasks])}.
 
 %% `none' is later than any time.
 -spec first_named([alarm()], Pauses :: map()) -> holt_store:due().
@@ -108,6 +126,11 @@ not_before(Key, At, Pauses) ->
 -spec time(key(), row()) -> holt_store:due().
 time(unnamed, #{alarm := At}) ->
     At;
+time({task, Name}, #{schedule := #schedule{tasks = Tasks}}) ->
+    case Tasks of
+        #{Name := #{at := At}} -> At;
+        #{} -> none
+    end;
 time({named, Name}, #{schedule := Schedule}) ->
     case find(Name, Schedule) of
         [{At, _, _}] -> At;
@@ -133,18 +156,28 @@ first(#{alarm := At, schedule := #schedule{first = First, pauses = Pauses}}) ->
 
 %% @doc Returns the earliest time to which an alarm is set, whether or not that has a pause.
 -spec earliest(row()) -> holt_store:due().
-earliest(#{alarm := At, schedule := #schedule{named = []}}) -> At;
-earliest(#{alarm := At, schedule := #schedule{named = [{First, _, _} | _]}}) -> min(At, First).
+earliest(#{alarm := At, schedule := #schedule{named = Named} = Schedule}) ->
+    OfNamed = [First || {First, _, _} <- lists:sublist(Named, 1)],
+    lists:min([At | OfNamed] ++ [Its || {_, #{at := Its}} <- free(Schedule)]).
 
 %% @doc Returns the time at which the store is to have the row due for its alarms.  A pause puts
 %% that off only until `Soon'.  Each save thus changes it, and the poller learns of a new alarm.
 -spec indexed(Soon :: integer(), row()) -> holt_store:due().
+indexed(_Soon, #{alarm := none, schedule := #schedule{first = none, tasks = Tasks}}) when
+    map_size(Tasks) =:= 0
+->
+    none;
 indexed(Soon, Row) ->
-    min(first(Row), max(earliest(Row), Soon)).
+    OfTaken = [At + ?TAKEN_MS || #{at := At} <- maps:values(taken(Row))],
+    lists:min([first(Row), max(earliest(Row), Soon) | OfTaken]).
 
 -spec is_due(key(), Now :: integer(), row()) -> boolean().
-is_due(Key, Now, #{schedule := #schedule{pauses = Pauses}} = Row) ->
-    not_before(Key, time(Key, Row), Pauses) =< Now.
+is_due(Key, Now, #{schedule := #schedule{pauses = Pauses, tasks = Tasks}} = Row) ->
+    not_before(Key, time(Key, Row), Pauses) =< Now andalso has_handler(Key, Tasks).
+
+-spec has_handler(key(), tasks()) -> boolean().
+has_handler({task, Name}, Tasks) -> is_finished(map_get(Name, Tasks));
+has_handler(_Alarm, _Tasks) -> true.
 
 %% @doc Returns the earliest alarm that was set to a time up to `Until', and may run now.
 -spec next(Until :: integer(), Now :: integer(), Except :: #{key() => _}, row()) -> key() | none.
@@ -156,8 +189,17 @@ next(Until, Now, Except, #{alarm := At, schedule := Schedule} = Row) ->
     Unnamed = [{At, 0, unnamed} || At =< Until],
     case first(Row) =< Now andalso lists:merge(Unnamed, due(Until, Named)) of
         false -> none;
-        Due -> key_of_first(lists:dropwhile(IsPassedOver, Due))
+        Due -> key_of_first(lists:dropwhile(IsPassedOver, with_outcomes(Due, Until, Schedule)))
     end.
+
+-spec with_outcomes(Due, Until :: integer(), schedule()) -> Due when
+    Due :: [{At :: integer(), Serial :: integer(), key()}].
+with_outcomes(Due, Until, Schedule) ->
+    Outcomes = [
+        {At, 0, {task, Name}}
+     || {Name, #{at := At} = Task} <- free(Schedule), At =< Until, is_finished(Task)
+    ],
+    lists:merge(Due, lists:sort(Outcomes)).
 
 -spec due(Until :: integer(), [alarm()]) -> [{At :: integer(), Serial :: integer(), key()}].
 due(Until, [{At, Serial, Name} | Later]) when At =< Until ->
@@ -185,6 +227,7 @@ failures(Key, #{schedule := #schedule{pauses = Pauses}}) ->
 %% Changes
 
 %% @doc Sets or removes alarms, in this order.  One that is set to the time it has stays as it is.
+%% A task can only be removed.
 -spec set([{key(), holt_store:due()}], Unique :: term(), row()) ->
     {ok, row()} | {error, {too_many_alarms, Count :: pos_integer(), Max :: pos_integer()}}.
 set(Changes, Unique, Row) ->
@@ -195,7 +238,8 @@ set(Changes, Unique, Row) ->
         #schedule{named = Named} when length(Named) > ?COUNT_MAX ->
             {error, {too_many_alarms, length(Named), ?COUNT_MAX}};
         Changed ->
-            {ok, Next#{schedule := Changed}}
+            Removed = [{Name, none} || {{task, Name}, none} <- Changes],
+            {ok, set_tasks(Removed, Next#{schedule := Changed})}
     end.
 
 -spec set_unnamed(holt_store:due(), Mark :: binary(), row()) -> row().
@@ -277,3 +321,69 @@ adopt(Incarnation, Now, #{schedule := #schedule{pauses = Pauses, incarnation = B
 -spec with_pauses(Pauses :: map(), Incarnation :: term(), row()) -> row().
 with_pauses(Pauses, Incarnation, #{schedule := Schedule} = Row) ->
     Row#{schedule := derive(Schedule#schedule{pauses = Pauses, incarnation = Incarnation})}.
+
+%%--------------------------------------------------------------------
+%% Tasks
+
+-spec tasks(schedule()) -> tasks().
+tasks(#schedule{tasks = Tasks}) ->
+    Tasks.
+
+-spec has_tasks(row()) -> boolean().
+has_tasks(#{schedule := #schedule{tasks = Tasks}}) ->
+    map_size(Tasks) > 0.
+
+-spec taken(row()) -> tasks().
+taken(#{schedule := #schedule{tasks = Tasks, taken = Taken}}) ->
+    maps:intersect(Taken, Tasks).
+
+-spec free(schedule()) -> [{Name :: term(), holt_entity_tasks:task()}].
+free(#schedule{tasks = Tasks, taken = Taken}) ->
+    [Entry || {Name, _} = Entry <- maps:to_list(Tasks), not is_map_key(Name, Taken)].
+
+-spec is_finished(holt_entity_tasks:task()) -> boolean().
+is_finished(#{stage := {finished, _Outcome}}) -> true;
+is_finished(_Task) -> false.
+
+%% @doc Returns when each task that needs an attempt can be taken.
+-spec starts(row()) -> [{At :: integer(), Name :: term()}].
+starts(#{schedule := #schedule{pauses = Pauses} = Schedule}) ->
+    [
+        {not_before({task, Name}, At, Pauses), Name}
+     || {Name, #{at := At} = Task} <- free(Schedule), not is_finished(Task)
+    ].
+
+%% @doc Adds the stored tasks to the result of {@link from_binary/1}.
+-spec load_tasks(tasks(), schedule()) -> schedule().
+load_tasks(Tasks, Schedule) ->
+    with_first(Schedule#schedule{tasks = Tasks}).
+
+%% @doc Replaces or removes tasks, in this order, and ends their pauses.
+-spec set_tasks([{Name :: term(), task_change()}], row()) -> row().
+set_tasks([], Row) ->
+    Row;
+set_tasks(Changes, Row) ->
+    Keys = [{task, Name} || {Name, _} <- Changes],
+    #{schedule := Schedule} = lists:foldl(fun without_pause/2, Row, Keys),
+    Row#{schedule := with_first(lists:foldl(fun set_task/2, Schedule, Changes))}.
+
+-spec set_task({Name :: term(), task_change()}, schedule()) -> schedule().
+set_task({Name, none}, #schedule{tasks = Tasks, taken = Taken} = Schedule) ->
+    Schedule#schedule{tasks = maps:remove(Name, Tasks), taken = maps:remove(Name, Taken)};
+set_task({Name, {free, Task}}, #schedule{tasks = Tasks, taken = Taken} = Schedule) ->
+    Schedule#schedule{tasks = Tasks#{Name => Task}, taken = maps:remove(Name, Taken)};
+set_task({Name, {taken, Task}}, #schedule{tasks = Tasks, taken = Taken} = Schedule) ->
+    Schedule#schedule{tasks = Tasks#{Name => Task}, taken = Taken#{Name => []}}.
+
+-spec take(Names :: [term()], row()) -> row().
+take(Names, #{schedule := #schedule{taken = Taken} = Schedule} = Row) ->
+    More = maps:merge(Taken, maps:from_keys(Names, [])),
+    Row#{schedule := with_first(Schedule#schedule{taken = More})}.
+
+-spec give_back(Names :: [term()], row()) -> row().
+give_back(Names, #{schedule := #schedule{taken = Taken} = Schedule} = Row) ->
+    Row#{schedule := with_first(Schedule#schedule{taken = maps:without(Names, Taken)})}.
+
+-spec without_outcomes(row()) -> row().
+without_outcomes(#{schedule := Schedule} = Row) ->
+    set_tasks([{Name, none} || {Name, Task} <- free(Schedule), is_finished(Task)], Row).

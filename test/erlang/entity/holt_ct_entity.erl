@@ -31,6 +31,7 @@ handle_cast({add, Client}, State) -> {noreply, add(Client, State)};
 handle_cast(Fun, State) when is_function(Fun) -> Fun(State).
 
 handle_info(Fun, State) when is_function(Fun) -> Fun(State);
+handle_info({holt_task, Name, Outcome}, #{on_task := Fun} = State) -> Fun(Name, Outcome, State);
 handle_info(timeout, #{cache := Pid} = State) -> {noreply, State#{cache := Pid ! timeout}};
 handle_info(Message, State) -> {noreply, add(Message, State)}.
 

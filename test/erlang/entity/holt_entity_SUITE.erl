@@ -282,7 +282,7 @@ undecodable_state_is_kept(Config) ->
     Damaged = [
         {binary:replace(Row, <<119, 1, $n>>, <<119, 1, $m>>), corrupt},
         {<<>>, corrupt},
-        {<<"holt", 2, "later">>, {newer_format, 2}},
+        {<<"holt", 3, "later">>, {newer_format, 3}},
         {<<"holt", 1, (erlang:crc32(<<131, 0>>)):32, 131, 0>>, unknown_term}
     ],
     [

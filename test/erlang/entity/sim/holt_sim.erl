@@ -8,7 +8,7 @@
 
 -export([search/2, run/1]).
 -export([now/0, clocks/1, at/3, setting/1, has_fault/1, is_troubled/1, note_trouble/1]).
--export([note_work/1]).
+-export([note_work/1, inject/2]).
 -export([is_graceful/0, nodes/0, takers/0, is_alive/1, is_frozen/1]).
 -export([freeze/1, id/0, between/2, chance/1, one_of/1, delay/0, fetch/2, update/3, trace/2]).
 
@@ -26,7 +26,8 @@
 -define(SQL_FAULTS, [freeze, store, slow, outage, second_copy, constraint, write_pause]).
 -define(FOCUSES, [
     batches, batches, streams, streams, outage, backlog, senders, parting, herd, hot,
-    alarms, erasure, constraint, failing, queued, waiting, deploys, readers, readers, steps
+    alarms, erasure, constraint, failing, queued, waiting, deploys, readers, readers, steps,
+    tasks, tasks, tasks, tasks
 ]).
 
 %% Returns `ok', or a seed that fails and why.
@@ -146,6 +147,7 @@ draw_settings() ->
         depth => one_of([1, 2, 3]),
         changes => one_of([30, 80, 80]),
         alarms => one_of([10, 10, 40]),
+        tasks => 0,
         names => one_of([[], [], [a, b, c]]),
         defers => one_of([8, 8, 40]),
         deletes => chance(50),
@@ -160,7 +162,7 @@ draw_settings() ->
 
 draw_focus(Store) ->
     case {Store, os:getenv("SIM_FOCUS")} of
-        {map, false} -> one_of([deploys | lists:duplicate(19, none)]);
+        {map, false} -> one_of([deploys, tasks, tasks | lists:duplicate(17, none)]);
         {_, false} -> hd([one_of(?FOCUSES) || chance(60)] ++ [none]);
         {_, Name} -> list_to_atom(Name)
     end.
@@ -396,6 +398,19 @@ focus(readers, #{config := Config, faults := Faults} = Settings) ->
         faults_ms := LoadMs + 100,
         faults := [second_copy | Faults -- [members]],
         rate := 20
+    };
+%% Tasks that are replaced, cancelled and interrupted, beside all other work.
+focus(tasks, #{config := Config, faults := Faults} = Settings) ->
+    LoadMs = one_of([300, 3000, 20000, 60000]),
+    Settings#{
+        config := Config#{state_bytes_max := 1048576, row_bytes_max := 16000000},
+        acts := between(3, 12),
+        entities := between(1, 3),
+        depth := between(1, 2),
+        tasks := 50,
+        load_ms := LoadMs,
+        faults_ms := LoadMs + one_of([100, 30000]),
+        faults := [one_of([kill, stop, passivation]) | Faults]
     };
 focus(none, Settings) ->
     Settings.

@@ -16,9 +16,10 @@
     id,
     callback,
     value,
-    %% The alarm that it has handled, and those that it has set.
+    %% The alarm or task that it has handled, and those that it has set.
     fired = none :: holt_entity_schedule:key() | none,
     alarms = [] :: [{holt_entity_schedule:key(), cancel | {at | in, integer(), Id :: integer()}}],
+    tasks = [] :: [{Name :: atom(), cancel | (Id :: integer())}],
     deletes = false,
     stops = false,
     casts = [] :: [{Id :: integer(), Receiver :: integer()}],
@@ -33,6 +34,7 @@
     key = 0,
     value = 0,
     alarms = #{} :: #{holt_entity_schedule:key() => {UnixMs :: integer(), Id :: integer()}},
+    tasks = #{} :: #{Name :: atom() => Id :: integer()},
     %% In Unix milliseconds.  `none': the entity has no state.
     changed_ms = none
 }).

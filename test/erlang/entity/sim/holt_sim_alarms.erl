@@ -43,9 +43,10 @@ is_in_long_callback(Copy) ->
 effect({run, _}, _Effects, Copy) ->
     put({callback_ms, Copy}, holt_sim:now());
 effect({emit, {alarm_paused, _, _, Why, _}}, Effects, Copy) ->
-    #state{alarms = Alarms} = holt_sim_states:of_copy(Copy),
+    #state{alarms = Alarms, tasks = Tasks} = holt_sim_states:of_copy(Copy),
     Stops = lists:member({emit, {failed, Why}}, Effects),
-    ?ENSURE(Stops =:= (maps:keys(Alarms) =:= [unnamed]), {wrong_stop_after_alarm, Copy});
+    IsAlone = maps:keys(Alarms) ++ maps:keys(Tasks) =:= [unnamed],
+    ?ENSURE(Stops =:= IsAlone, {wrong_stop_after_alarm, Copy});
 effect(_Other, _Effects, _Copy) ->
     ok.
 

@@ -63,10 +63,9 @@ queued(Id, Sender, Receiver) ->
     put({route, Id}, {Sender, Receiver}).
 
 %% The source of a run makes its request id.
-runs(Copy, Id, #run{source = Source, callback = Callback}) ->
+runs(Copy, Id, #run{source = Source, callback = Callback, alarm = Key}) ->
     Earlier = put({source, Id}, Source),
-    MayRepeat =
-        get({ticket, Id}) =/= undefined orelse is_stored(Id) orelse Callback =:= handle_alarm,
+    MayRepeat = get({ticket, Id}) =/= undefined orelse is_stored(Id) orelse Key =/= none,
     ?ENSURE(Earlier =:= undefined orelse MayRepeat, {handled_twice, Id}),
     ?ENSURE(Earlier =:= undefined orelse Earlier =:= Source, {request_id_changed, Id}),
     ?ENSURE(Source =/= none orelse not MayRepeat, {no_request_id, Id}),

@@ -7,7 +7,8 @@
 %% holt_sim_alarms about late alarms, holt_sim_schedule about their order, holt_sim_places about
 %% `concurrency', holt_sim_erasure about discarded casts, holt_sim_pauses about the pauses after
 %% failures, holt_sim_wakes about the poller, holt_sim_signatures about stale reads,
-%% holt_sim_steps about long jobs, and holt_sim_jobs about the writer's repeats.
+%% holt_sim_steps about long jobs, holt_sim_tasks about tasks, and holt_sim_jobs about the writer's
+%% repeats.
 -module(holt_sim_check).
 
 -export([begins/2, runs/3, ran/2, stepped/3, rests/1, unfinished/0, is_full/0]).
@@ -25,7 +26,8 @@
     holt_sim_waiting,
     holt_sim_schedule,
     holt_sim_pauses,
-    holt_sim_places
+    holt_sim_places,
+    holt_sim_tasks
 ]).
 
 %% A copy that waits for nothing takes a message.
@@ -109,6 +111,7 @@ rests(Copy) ->
     holt_sim_pauses:rests(Copy),
     holt_sim_places:rests(Copy),
     holt_sim_stops:rests(Copy),
+    holt_sim_tasks:rests(Copy),
     holt_sim_replies:rests(Copy).
 
 unfinished() ->
@@ -121,6 +124,7 @@ unfinished() ->
         [outbox || #{outbox := Outbox} <- Rows, not holt_entity_outbox:is_empty(Outbox)] ++
         [blank_row || #{marks := #{blank := true}} <- Rows] ++
         [expiry || ExpireMs =/= infinity, Rows =/= []] ++
+        [task || Row <- Rows, map_size(holt_sim_tasks:in_row(Row)) > 0] ++
         [alarm || Row <- Rows, map_size(holt_sim_states:times(Row)) > 0].
 
 %% Casts may fail for good at the hard limit of a row, which is logged.

@@ -205,6 +205,7 @@ survey(Event, Id, Mailbox) when
     Event =:= turn;
     Event =:= granted;
     element(1, Event) =:= hurry;
+    element(1, Event) =:= task;
     element(1, Event) =:= request
 ->
     Calls = [x || {request, #request{origin = Origin}} <- Mailbox, Origin =:= call],
@@ -331,6 +332,8 @@ effect({emit, {alarm_paused, Key, Due, _Why, #{failures := Count}}}, #copy{entit
         holt_sim_client:repair(Entity, holt_entity_repair:item(Key, Due));
 effect({ask_for_place, Kind}, #copy{id = Id}) ->
     holt_sim_places:ask(Id, Kind);
+effect({task, Number, Order}, #copy{id = Id}) ->
+    holt_sim_runner:order(Id, Number, Order);
 effect(leave_place, #copy{id = Id}) ->
     holt_sim_places:leave(Id);
 effect({exit, Reason}, #copy{id = Id}) ->

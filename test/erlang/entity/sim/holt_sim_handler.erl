@@ -31,6 +31,9 @@ script(Depth) ->
         Set = [{one_of([at, in]), one_of(Times), Later} || Later <- Next(setting(alarms))],
         [{Key, Action} || Action <- lists:sublist(Set ++ [cancel || chance(4)], 1)]
     end,
+    Task = fun(Name) ->
+        [{Name, Its} || Its <- lists:sublist(Next(setting(tasks)) ++ [cancel || chance(15)], 1)]
+    end,
     #{
         bytes => one_of([0, 0, 40, 200]),
         changes => chance(setting(changes)),
@@ -38,6 +41,7 @@ script(Depth) ->
         continues => Next(20),
         infos => Next(8),
         alarms => lists:flatmap(Alarm, alarm_keys()),
+        tasks => lists:flatmap(Task, [Name || setting(tasks) > 0, Name <- [a, b]]),
         deletes => setting(deletes) andalso chance(20),
         is_poison => setting(operator) =/= none andalso chance(setting(poison)),
         violates => holt_sim_constraint:draw(),
@@ -108,15 +112,18 @@ run(#run{callback = handle_alarm, alarm = Key, arguments = Arguments} = Run, Cop
     ?ENSURE(is_map_key(Key, Alarms), {alarm_not_set, Copy}),
     ?ENSURE(Arguments =:= [Name || {named, Name} <- [Key]], {wrong_alarm_name, Copy}),
     handle(element(2, map_get(Key, Alarms)), Run, Copy);
+run(#run{arguments = [{holt_task, Name, Outcome}]} = Run, Copy) ->
+    handle(holt_sim_tasks:handles(Copy, Name, Outcome), Run, Copy);
 run(#run{arguments = [{Id, _Padding}]} = Run, Copy) ->
     handle(Id, Run, Copy).
 
 restore(Row, Copy) ->
     holt_sim_states:restores(Copy, Row),
     holt_sim_turns:restores(Copy, Row),
+    holt_sim_tasks:restores(Copy, Row),
     case Row of
         #{marks := #{blank := true}} -> init(Copy);
-        #{state := Value} -> {ok, changed(#outcome{value = Value})}
+        #{state := Value} -> {ok, changed(#outcome{value = Value, hosts = holt_sim:nodes()})}
     end.
 
 init(Copy) ->
@@ -128,7 +135,7 @@ init(Copy) ->
 
 handle(Id, Run, Copy) ->
     holt_sim_check:runs(Copy, Id, Run),
-    IsRepeated = Run#run.callback =:= handle_alarm orelse holt_sim_casts:is_stored(Id),
+    IsRepeated = Run#run.alarm =/= none orelse holt_sim_casts:is_stored(Id),
     IsPoison = IsRepeated andalso map_get(is_poison, get({script, Id})),
     case IsPoison orelse holt_sim:is_troubled(crash) of
         true -> {error, {crashed, boom}};
@@ -141,6 +148,7 @@ play(Id, #{deletes := Deletes} = Script, #run{callback = Callback} = Run, Copy) 
     holt_sim_constraint:made(Id, Value, Run),
     Now = holt_sim_entity:unix_ms(Copy),
     Alarms = [{Alarm, alarm(Action, Now)} || {Alarm, Action} <- map_get(alarms, Script)],
+    Tasks = [{Name, task(Action)} || {Name, Action} <- map_get(tasks, Script)],
     Continued = [message(Later) || Later <- map_get(continues, Script)],
     Casts = [{To, message(Later)} || {To, Later} <- map_get(casts, Script)],
     Deferred = maps:to_list(holt_sim_replies:deferred(Copy)),
@@ -148,6 +156,7 @@ play(Id, #{deletes := Deletes} = Script, #run{callback = Callback} = Run, Copy) 
     Actions =
         [{continue, Message} || Message <- Continued] ++
             lists:map(fun action/1, Alarms) ++
+            lists:map(fun holt_sim_runner:action/1, Tasks) ++
             [Then || #{then := Then} <- [Script], Then =:= hibernate orelse Then =:= save],
     [
         holt_sim_entity:post(Copy, {request, #request{operation = {info, message(Later)}}})
@@ -162,6 +171,7 @@ play(Id, #{deletes := Deletes} = Script, #run{callback = Callback} = Run, Copy) 
         value = Value,
         fired = Run#run.alarm,
         alarms = Alarms,
+        tasks = Tasks,
         deletes = Deletes,
         stops = element(1, Returned) =:= stop,
         casts = [{Cast, To} || {To, {Cast, _}} <- Casts],
@@ -171,6 +181,7 @@ play(Id, #{deletes := Deletes} = Script, #run{callback = Callback} = Run, Copy) 
     }),
     Dumped = hd([Outcome || Deletes orelse Value =:= Run#run.value] ++ [changed(Outcome)]),
     {ok, Dumped#outcome{
+        actions = [holt_sim_runner:with_host(Action, Copy) || Action <- Outcome#outcome.actions],
         casts = lists:foldl(fun add_cast/2, #{}, Casts),
         is_deleted = Deletes,
         replies = [{Tag, {Call, Key, Value}} || {Call, Tag} <- Answered]
@@ -199,6 +210,9 @@ value(_Key, _Script, #run{value = Value}) ->
 alarm({at, Ms, Script}, Now) -> {at, Now + Ms, element(1, message(Script))};
 alarm({in, Ms, Script}, _Now) -> {in, Ms, element(1, message(Script))};
 alarm(cancel, _Now) -> cancel.
+
+task(cancel) -> cancel;
+task(Script) -> element(1, message(Script)).
 
 action({unnamed, Action}) -> {alarm, time(Action)};
 action({{named, Name}, Action}) -> {alarm, Name, time(Action)}.

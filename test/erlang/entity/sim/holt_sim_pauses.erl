@@ -45,6 +45,9 @@ event({stored, _, {loaded, Data, _}}, Copy) ->
 event(_Other, _Copy) ->
     ok.
 
+effect({emit, {alarm_paused, {task, _}, _, _, #{backoff_ms := Ms, failures := Count}}}, Copy) ->
+    ?ENSURE(is_pause(Ms, Count - 1), {wrong_pause, task, Count}),
+    put({has_unsaved_pause, Copy}, true);
 effect({emit, {alarm_paused, Key, At, _Why, #{backoff_ms := Ms, failures := Count}}}, Copy) ->
     #state{alarms = #{Key := {At, Id}}} = holt_sim_states:of_copy(Copy),
     #pause{failures = Earlier} = maps:get(Id, pauses(Copy), #pause{}),

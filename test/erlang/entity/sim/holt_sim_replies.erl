@@ -6,7 +6,7 @@
 -module(holt_sim_replies).
 
 -export([event/2, effect/2, accepted/3, refused/1, rests/1, deferred/1, replies/1]).
--export([sent/2, returned/2, is_handled/1, has_open_casts/1, finish/0]).
+-export([sent/2, returned/2, is_handled/1, has_open_casts/1, may_give_up/3, finish/0]).
 
 -import(holt_sim, [fetch/2, update/3]).
 -import(holt_sim_entity, [entity_of/1]).
@@ -80,7 +80,8 @@ effect(Effect, Copy) ->
      || {{_, Ref}, _Reply} <- replies(Effect)
     ].
 
-%% A passivation gives deferred replies their time.  A callback, a delete or a failure does not.
+%% A passivation gives deferred replies and tasks their time.  A callback, a delete or a failure
+%% does not.
 may_give_up({shutdown, idle}, _Ms, _Copy) -> false;
 may_give_up({shutdown, Why}, _Ms, _Copy) when Why =/= process_redistribution -> true;
 may_give_up(_Passivation, Ms, Copy) -> Ms >= fetch({stop_ms, Copy}, never).

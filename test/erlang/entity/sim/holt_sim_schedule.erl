@@ -24,8 +24,10 @@ effect({emit, {alarm_waits, Key, _At, _Failures}}, Copy) ->
 %% Only an alarm that is due stays in the store, and one that has failed is listed meanwhile.
 effect({reply, _, {ok, {queued, NeedsRecheck}, _}}, Copy) ->
     IsDue = fun({At, _}) -> At =< unix_ms(Copy) end,
-    ?ENSURE(lists:any(IsDue, maps:values(alarms(Copy))), {queued_without_alarm, Copy}),
-    ?ENSURE(NeedsRecheck =:= (failing(Copy) =/= []), {failure_not_listed, Copy}),
+    HasTasks = map_size((holt_sim_states:of_copy(Copy))#state.tasks) > 0,
+    HasAlarm = lists:any(IsDue, maps:values(alarms(Copy))),
+    ?ENSURE(HasTasks orelse HasAlarm, {queued_without_alarm, Copy}),
+    ?ENSURE(HasTasks orelse NeedsRecheck =:= (failing(Copy) =/= []), {failure_not_listed, Copy}),
     are_listed(Copy);
 effect(_Other, _Copy) ->
     ok.
@@ -49,6 +51,9 @@ alarms(Copy) ->
     (holt_sim_states:of_copy(Copy))#state.alarms.
 
 runs(_Copy, _Id, #run{callback = handle_continue}) ->
+    ok;
+%% An outcome that is not stored yet waits for nothing.
+runs(_Copy, _Id, #run{alarm = {task, _}}) ->
     ok;
 runs(Copy, Id, #run{callback = handle_alarm, alarm = Key}) ->
     #{Key := {At, Id}} = alarms(Copy),

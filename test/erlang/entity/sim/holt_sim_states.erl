@@ -31,10 +31,10 @@ is_stored(Key) ->
 was_current(Entity, Value, Id) ->
     fetch({replaced, Entity, Value}, Id) >= Id.
 
-is_expired(#state{alarms = Alarms, changed_ms = ChangedMs}, Outbox, Now) ->
+is_expired(#state{alarms = Alarms, tasks = Tasks, changed_ms = ChangedMs}, Outbox, Now) ->
     #{expire_ms := Ms} = holt_sim:setting(config),
     Ms =/= infinity andalso ChangedMs =/= none andalso ChangedMs + Ms =< Now andalso
-        map_size(Alarms) =:= 0 andalso holt_entity_outbox:is_empty(Outbox).
+        map_size(Alarms) + map_size(Tasks) =:= 0 andalso holt_entity_outbox:is_empty(Outbox).
 
 row(none) ->
     holt_entity_row:blank(1);
@@ -105,7 +105,9 @@ next(#result{fired = Fired, value = Value, alarms = Actions} = Result, Before, N
     IsFirstSave = Before#state.changed_ms =:= none andalso has_save(Result),
     Set = fun({Key, Action}, Alarms) -> alarm(Key, Action, Alarms, Now) end,
     Alarms = lists:foldl(Set, maps:remove(Fired, Before#state.alarms), Actions),
-    case Before#state{value = Value, alarms = Alarms} of
+    Handled = [{Name, cancel} || {task, Name} <- [Fired]],
+    Tasks = lists:foldl(fun task/2, Before#state.tasks, Handled ++ Result#result.tasks),
+    case Before#state{value = Value, alarms = Alarms, tasks = Tasks} of
         Before when not IsFirstSave -> Before;
         Changed -> Changed#state{changed_ms = Now}
     end.
@@ -118,6 +120,9 @@ alarm(Key, cancel, Alarms, _Now) -> maps:remove(Key, Alarms);
 alarm(Key, {in, Ms, Id}, Alarms, Now) -> alarm(Key, {at, Now + Ms, Id}, Alarms, Now);
 alarm(Key, {at, At, _Id}, Alarms, _Now) when element(1, map_get(Key, Alarms)) =:= At -> Alarms;
 alarm(Key, {at, At, Id}, Alarms, _Now) -> Alarms#{Key => {At, Id}}.
+
+task({Name, cancel}, Tasks) -> maps:remove(Name, Tasks);
+task({Name, Id}, Tasks) -> Tasks#{Name => Id}.
 
 is_write({save, _, _}) -> true;
 is_write(Operation) -> Operation =:= delete.
@@ -134,6 +139,12 @@ effect({store, #job{number = Number, operation = {save, Data, Due}}, _}, Copy) -
     ?ENSURE(Bytes =< Max orelse map_size(Receipts) > 0, {row_too_large, Copy}),
     ?ENSURE(byte_size(holt_writer_row:to_binary(Data)) =< Bytes, {size_underrated, Copy}),
     writes(Number, Row, Copy);
+effect({emit, {discarded, {alarm, {task, Name}}}}, Copy) ->
+    Before = of_copy(Copy),
+    {repair, discard, Item} = holt_sim_turns:operation(Copy),
+    ?ENSURE(holt_entity_repair:key(Item) =:= {task, Name}, {task_lost, Copy}),
+    After = Before#state{key = holt_sim:id(), tasks = maps:remove(Name, Before#state.tasks)},
+    put({discarded, Copy}, {discard, Before, After});
 effect({emit, {discarded, {alarm, Key}}}, Copy) ->
     Before = of_copy(Copy),
     {{At, _}, Others} = maps:take(Key, Before#state.alarms),
@@ -215,6 +226,7 @@ written({Copy, Number}, Data, Due) ->
     get({is_restored, Copy}) =:= true andalso in_store(Copy, Row),
     ?ENSURE(has_state(Row, stored(Entity)), {wrong_state, Entity}),
     put({due, Entity}, Due),
+    holt_sim_tasks:written(Copy, Row, Due),
     ?ENSURE(Data =:= none orelse Due =< latest_due(Row, Entity), {due_late, Entity}),
     indexed(erase({index, Copy, Number}), Row, Entity).
 
@@ -231,9 +243,10 @@ indexed(Index, Row, Entity) ->
     put({fields, Entity}, Expected).
 
 has_state(#{marks := #{blank := true}} = Row, #state{changed_ms = Ms}) ->
-    map_size(times(Row)) =:= 0 andalso Ms =:= none;
+    map_size(times(Row)) + map_size(holt_sim_tasks:in_row(Row)) =:= 0 andalso Ms =:= none;
 has_state(#{state := Value} = Row, #state{changed_ms = Ms} = State) ->
-    Ms =/= none andalso Value =:= State#state.value andalso times(Row) =:= times(State).
+    Ms =/= none andalso Value =:= State#state.value andalso times(Row) =:= times(State) andalso
+        maps:keys(holt_sim_tasks:in_row(Row)) =:= maps:keys(State#state.tasks).
 
 %% A blank row, and one with casts, is due at some time.  `none' is later than any.
 latest_due(#{outbox := Outbox}, Entity) ->
@@ -242,7 +255,7 @@ latest_due(#{outbox := Outbox}, Entity) ->
     Alarm = first_alarm(maps:to_list(times(State)), Entity),
     case ChangedMs =/= none andalso holt_entity_outbox:is_empty(Outbox) of
         false -> min(Alarm, 1 bsl 62);
-        true when Alarm =:= none, Ms =/= infinity -> ChangedMs + Ms;
+        true when Alarm =:= none, Ms =/= infinity, map_size(State#state.tasks) =:= 0 -> ChangedMs + Ms;
         true -> Alarm
     end.
 
@@ -250,7 +263,8 @@ first_alarm(Alarms, Entity) ->
     lists:min([none | [holt_sim_schedule:not_before(any, Entity, Alarm) || Alarm <- Alarms]]).
 
 commit({Cause, Before, #state{key = Key, value = Value} = After}, Entity) ->
-    #state{value = Old, alarms = Alarms} = stored(Entity),
+    #state{value = Old, alarms = Alarms, tasks = Tasks} = stored(Entity),
+    ?ENSURE(Tasks =:= Before#state.tasks, {task_lost, Entity}),
     ?ENSURE({Old, Alarms} =:= {Before#state.value, Before#state.alarms}, {change_lost, Entity}),
     put({replaced, Entity, Old}, holt_sim:id()),
     erase({replaced, Entity, Value}),

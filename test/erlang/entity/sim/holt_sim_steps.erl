@@ -30,7 +30,7 @@ begins(Copy) ->
 
 runs(_Copy, _Id, #run{callback = handle_continue}) ->
     ok;
-runs(Copy, Id, #run{callback = handle_alarm, alarm = Key}) ->
+runs(Copy, Id, #run{alarm = Key}) when Key =/= none ->
     Waiting = [At || {Event, At} <- get({posted, Copy}), is_call_or_stop(Event)],
     LastRun = fetch({run_at, Copy, Key}, 0),
     IsStep = get({set_by, Id}) =:= {Copy, Key} andalso not get({is_by_id, Copy, Id}),
@@ -60,7 +60,7 @@ request_runs(Copy) ->
 follows_cast_at_once(Copy) ->
     Now = holt_sim:now(),
     #{sandbox := IsSandbox} = holt_sim:setting(config),
-    IsJudged = holt_sim:setting(names) =:= [] andalso not IsSandbox,
+    IsJudged = {holt_sim:setting(names), holt_sim:setting(tasks)} =:= {[], 0} andalso not IsSandbox,
     IsJudged andalso Now < fetch({rest_ends_ms, Copy}, 0) andalso
         Now < fetch({cast_ms, Copy}, -?QUIET_MS) + ?QUIET_MS.
 

@@ -36,7 +36,7 @@ event({move, Ms}, Copy) ->
 event({stop, Reason}, Copy) ->
     ask(Reason, 0, Copy);
 event(make_way, Copy) ->
-    has_deferred(Copy) orelse ask(?MOVED, 0, Copy);
+    owes_work(Copy) orelse ask(?MOVED, 0, Copy);
 event(_Other, _Copy) ->
     ok.
 
@@ -54,6 +54,9 @@ ask(Reason, Ms, Copy) ->
 
 idle_ms() ->
     map_get(idle_ms, holt_sim:setting(config)).
+
+owes_work(Copy) ->
+    has_deferred(Copy) orelse holt_sim_tasks:is_busy(Copy).
 
 has_deferred(Copy) ->
     map_size(holt_sim_replies:deferred(Copy)) > 0.
@@ -115,5 +118,5 @@ rests(Copy) ->
             ?ENSURE(IsArmed orelse not IsIdle, {passivated_late, Copy});
         Ms ->
             IsArmed = holt_sim_turns:is_armed(Ms, Copy),
-            ?ENSURE(IsArmed andalso has_deferred(Copy), {not_stopped, Copy})
+            ?ENSURE(IsArmed andalso owes_work(Copy), {not_stopped, Copy})
     end.

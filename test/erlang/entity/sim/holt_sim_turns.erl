@@ -161,7 +161,7 @@ runs(Id, Message, #run{callback = Callback, value = Value} = Run) ->
 
 runs(#run{callback = handle_continue}, _Message, _State, _Now, Copy) ->
     Copy;
-runs(#run{callback = handle_alarm}, _Message, _State, _Now, Copy) ->
+runs(#run{alarm = Key}, _Message, _State, _Now, Copy) when Key =/= none ->
     Copy#copy{has_yielded = true};
 runs(#run{callback = Callback, outbox = Outbox}, Message, State, Now, Copy) ->
     #copy{has_yielded = HasYielded, handlers = Handlers} = Copy,

@@ -1,0 +1,173 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc The rules about tasks: when an attempt may begin or be cut off, what uses one up, and which
+%% outcome a handler gets.
+%%
+%% holt_sim_states sees to it that a task is stored with its state, and that one outcome is stored
+%% once.  A run ends only when no row has a task left.
+-module(holt_sim_tasks).
+
+-export([event/2, effect/2, restores/2, handles/3, written/3, rests/1, is_busy/1, in_row/1]).
+
+-import(holt_sim, [fetch/2, update/3]).
+-import(holt_sim_entity, [node_of/1, unix_ms/1]).
+
+-include("holt_sim.hrl").
+
+%% What a copy should know of a task.
+-record(known, {failures = 0, outcome = none, not_before = 0}).
+
+in_row(#{schedule := Schedule}) ->
+    holt_entity_schedule:tasks(Schedule).
+
+ids(Copy) ->
+    (holt_sim_states:of_copy(Copy))#state.tasks.
+
+known(Copy, Id) ->
+    fetch({task, Copy, Id}, #known{}).
+
+%% Returns `{prepare | run, Id}' by the number of each runner.
+runners(Copy) ->
+    fetch({runners, Copy}, #{}).
+
+%% An attempt whose write is under way has no runner yet.
+is_busy(Copy) ->
+    map_size(runners(Copy)) > 0 orelse fetch({announced, Copy}, []) =/= [].
+
+is_running(Copy) ->
+    lists:keymember(run, 1, maps:values(runners(Copy))).
+
+%%--------------------------------------------------------------------
+%% What uses up an attempt
+
+restores(Copy, Row) ->
+    Restore = fun(Name, Task) -> restore(Copy, map_get(Name, ids(Copy)), Task) end,
+    maps:foreach(Restore, in_row(Row)).
+
+restore(Copy, Id, #{failures := Failures, stage := Stage, at := At}) ->
+    put({has_own_work, Copy}, true),
+    put({task, Copy, Id}, #known{failures = Failures, outcome = outcome(Stage)}),
+    case Stage of
+        {running, Node} -> holt_sim:is_alive(Node) orelse fails(Copy, Id, node_lost);
+        waiting -> put({task, Copy, Id}, #known{failures = Failures, not_before = At});
+        {finished, _} -> ok
+    end.
+
+outcome({finished, Outcome}) -> binary_to_term(Outcome);
+outcome(_Stage) -> none.
+
+fails(Copy, Id, Why) ->
+    Failures = (known(Copy, Id))#known.failures + 1,
+    {task, _, _, [{attempts, Attempts}]} = holt_sim_runner:action({any, Id}),
+    Ms = map_get(poll_ms, holt_sim:setting(config)) bsl (Failures - 1),
+    case Failures of
+        Attempts -> put({task, Copy, Id}, #known{failures = Failures, outcome = {error, Why}});
+        _ -> put({task, Copy, Id}, #known{failures = Failures, not_before = unix_ms(Copy) + Ms})
+    end.
+
+event({task, {_Name, Number}, Report}, Copy) ->
+    case {runners(Copy), Report} of
+        {#{Number := {run, Id}}, {failed, Why}} ->
+            fails(Copy, Id, Why);
+        {#{Number := {run, Id}}, {returned, Outcome}} ->
+            put({task, Copy, Id}, (known(Copy, Id))#known{outcome = binary_to_term(Outcome)});
+        _LateOrNoEnd ->
+            ok
+    end;
+event({Part, _Ms}, Copy) when Part =:= part; Part =:= move ->
+    update({parting_since, Copy}, holt_sim:id(), fun(First) -> First end);
+event(_Other, _Copy) ->
+    ok.
+
+%% Returns the id of the task whose outcome a handler gets.
+handles(Copy, Name, Outcome) ->
+    ?ENSURE(is_map_key(Name, ids(Copy)), {outcome_of_no_task, Name}),
+    Id = map_get(Name, ids(Copy)),
+    ?ENSURE(Outcome =:= (known(Copy, Id))#known.outcome, {wrong_outcome, Id}),
+    Id.
+
+%%--------------------------------------------------------------------
+%% Attempts
+
+effect({task, Number, {dismiss, Why}}, Copy) ->
+    case {runners(Copy), Why} of
+        {#{Number := {run, _}}, interrupted} -> put({interrupted_ms, Copy}, holt_sim:now());
+        {#{Number := {run, Id}}, cancelled} -> put({is_cancelled, Copy, Id}, true);
+        _ -> ok
+    end,
+    put({runners, Copy}, maps:remove(Number, runners(Copy)));
+effect({task, Number, {Step, Name, Task, Source}}, Copy) ->
+    Id = holt_sim_runner:id_of(Task),
+    Others = maps:remove(Number, runners(Copy)),
+    ?ENSURE(maps:get(Name, ids(Copy), none) =:= Id, {cancelled_task_starts, Id}),
+    ?ENSURE(not lists:keymember(Id, 2, maps:values(Others)), {two_attempts_at_once, Id}),
+    ?ENSURE(lists:member(put({key_of, Id}, Source), [undefined, Source]), {other_request_id, Id}),
+    ?ENSURE(lists:member(put({task_of, Source}, Id), [undefined, Id]), {shared_request_id, Id}),
+    begins(Step, maps:get(Number, runners(Copy), none), Id, Copy),
+    put({runners, Copy}, Others#{Number => {Step, Id}});
+effect({store, #job{operation = {save, Data, _Due}}, _}, Copy) ->
+    HasTasks = holt_sim:setting(tasks) > 0 andalso get({is_active, Copy}) =:= true,
+    HasTasks andalso saves(in_row(holt_sim_states:row(Data)), Copy);
+effect({reply, {_, Ref}, {error, delayed}}, Copy) ->
+    {_, #request{origin = Origin}} = get({request, Ref}),
+    ?ENSURE(Origin =/= call orelse not is_running(Copy), {call_waits_for_task, Copy});
+effect({exit, Reason}, Copy) ->
+    ?ENSURE(map_size(runners(Copy)) =:= 0, {task_outlives_entity, Copy}),
+    case get({interrupted_ms, Copy}) of
+        undefined -> ok;
+        Ms -> ?ENSURE(holt_sim_replies:may_give_up(Reason, Ms, Copy), {task_cut_off, Copy})
+    end,
+    get({store_failed, Copy}) =:= true orelse has_left_all(Copy);
+effect(_Other, _Copy) ->
+    ok.
+
+begins(prepare, _Runner, Id, Copy) ->
+    #known{not_before = NotBefore, outcome = Outcome} = known(Copy, Id),
+    HasSkew = lists:member(clock, holt_sim:setting(faults)),
+    ?ENSURE(HasSkew orelse NotBefore =< unix_ms(Copy), {attempt_without_pause, Id}),
+    ?ENSURE(Outcome =:= none, {finished_task_starts, Id}),
+    ?ENSURE(get({parting_since, Copy}) =:= undefined, {task_starts_in_stop, Id});
+begins(run, Runner, Id, Copy) ->
+    #{concurrency := Places} = holt_sim:setting(config),
+    Attempt = {Id, (known(Copy, Id))#known.failures},
+    ?ENSURE(get({is_stored, Copy, Attempt}) =:= true, {attempt_before_save, Id}),
+    ?ENSURE(put({has_run, Copy, Attempt}, true) =:= undefined, {attempt_runs_twice, Id}),
+    ?ENSURE(Places =:= infinity orelse Runner =:= {prepare, Id}, {task_without_place, Id}),
+    ?ENSURE(Id < fetch({parting_since, Copy}, never), {task_starts_in_stop, Id}),
+    update({announced, Copy}, [], fun(Ids) -> Ids -- [Id] end).
+
+saves(Tasks, Copy) ->
+    map_size(Tasks) > 0 andalso put({has_own_work, Copy}, true),
+    Unstarted = [Id || {Id, _} = Its <- running(Tasks), get({has_run, Copy, Its}) =:= undefined],
+    put({announced, Copy}, Unstarted).
+
+running(Tasks) ->
+    [
+        {holt_sim_runner:id_of(Task), Failures}
+     || #{stage := {running, _}, failures := Failures} = Task <- maps:values(Tasks)
+    ].
+
+%% The store has a row of this copy.  It has to become due, or its tasks could end with their node.
+written(Copy, Row, Due) ->
+    Tasks = in_row(Row),
+    ?ENSURE(map_size(Tasks) =:= 0 orelse Due =/= none, {task_never_due, Copy}),
+    [put({is_stored, Copy, Attempt}, true) || Attempt <- running(Tasks)],
+    put({written_tasks, Copy}, Tasks).
+
+%% A copy that could write leaves its outcomes and its count of failures, and no attempt open.
+has_left_all(Copy) ->
+    [
+        begin
+            ?ENSURE(Stage =/= {running, node_of(Copy)}, {stop_uses_attempt, Id}),
+            ?ENSURE(Failures =:= (known(Copy, Id))#known.failures, {attempts_miscounted, Id}),
+            ?ENSURE(outcome(Stage) =:= (known(Copy, Id))#known.outcome, {outcome_lost, Id})
+        end
+     || get({is_restored, Copy}) =:= true,
+        {Name, Id} <- maps:to_list(ids(Copy)),
+        #{Name := #{stage := Stage, failures := Failures}} <- [get({written_tasks, Copy})]
+    ].
+
+rests(Copy) ->
+    Ids = maps:values(ids(Copy)),
+    Cancelled = [Id || {_, Id} <- maps:values(runners(Copy))] -- Ids,
+    ?ENSURE(Cancelled =:= [], {cancelled_task_runs, Cancelled}),
+    [?ENSURE(get({is_cancelled, Copy, Id}) =:= undefined, {task_cut_off, Id}) || Id <- Ids].
