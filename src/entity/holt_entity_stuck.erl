@@ -12,7 +12,7 @@
 -export([count/2, heads/0]).
 %% For entities, couriers and pollers
 -export([new_table/0, note/3, failure/1, forget/1, forget_stream/1, forget_alarm/2]).
--export([alarm_failed/3, alarm_waits/2, wake_failed/4, woken/3, clear/1, purge/0]).
+-export([alarm_failed/3, alarm_waits/2, wake_failed/3, woken/3, clear/1, purge/0]).
 %% For holt_entity_stuck_cluster, on any node
 -export([local/3, key/1]).
 
@@ -63,9 +63,10 @@ note(Ref, Attempts, Failure) ->
 
 -spec note(witness(), ref(), Attempts :: pos_integer(), failure()) -> ok.
 note(Witness, {{Type, Id}, _} = Ref, Attempts, #{receiver := {To, _}, why := Why} = Failure) ->
-    Earlier = [Same || #entry{ref = Its} = Same <- lookup(key(Ref)), Its =:= Ref],
+    Key = key(Witness, Ref),
+    Earlier = [Same || #entry{ref = Its} = Same <- lookup(Key), Its =:= Ref],
     Entry = #entry{
-        key = key(Ref),
+        key = Key,
         ref = Ref,
         scope = {Type, To, holt_entity_sandbox:owner(Id)},
         attempts = max(Attempts, 1 + lists:sum([Count || #entry{attempts = Count} <- Earlier])),
@@ -99,24 +100,28 @@ alarm_waits(Ref, Failures) ->
     renew(key(Ref), holt_alarm_memory:recheck_ms() + ?KEEP_MS).
 
 %% @doc Records that the poller could not wake an entity, unless that has listed its own alarm.
--spec wake_failed(address(), Due :: integer(), Why :: term(), figures()) -> ok.
-wake_failed(Entity, Due, Why, #{failures := Failures, backoff_ms := Ms}) ->
-    Ref = {Entity, {alarm, Due}},
-    case lookup(key(Ref)) of
-        [#entry{witness = entity}] -> renew(key(Ref), Ms + ?KEEP_MS);
+-spec wake_failed(ref(), Why :: term(), figures()) -> ok.
+wake_failed(Ref, Why, #{failures := Failures, backoff_ms := Ms}) ->
+    case lookup(key(poller, Ref)) of
+        [#entry{key = Key, witness = entity}] -> renew(Key, Ms + ?KEEP_MS);
         _ -> note(poller, Ref, Failures, of_alarm(Ref, Why, Ms))
     end.
 
 %% @doc Removes what an entity's answer to the poller has shown to be over.
 -spec woken(address(), Due :: integer(), holt_alarm_memory:answer()) -> ok.
 woken(Entity, Due, done) ->
-    forget({Entity, {alarm, Due}});
+    ok = forget({Entity, {alarm, Due}}),
+    forget_wake(Entity);
 woken(Entity, _Due, {later, infinity}) ->
     forget_alarm(Entity, unnamed);
 %% The entity has not been restored, which may be what fails.
 woken(_Entity, _Due, {queued, _}) ->
     ok;
 woken(Entity, _Due, _Answer) ->
+    forget_wake(Entity).
+
+-spec forget_wake(address()) -> ok.
+forget_wake(Entity) ->
     Entries = lookup({alarm, {Entity, unnamed}}),
     lists:foreach(fun remove/1, [Entry || #entry{witness = poller} = Entry <- Entries]).
 
@@ -152,7 +157,8 @@ bounded(Why) ->
 %% @doc Removes the entry of a cast or of one before it, or that of an alarm.
 -spec forget(ref()) -> ok.
 forget(Ref) ->
-    Covered = [Entry || Entry <- lookup(key(Ref)), covers(Ref, Entry#entry.ref)],
+    Keys = lists:usort([key(Ref), key(poller, Ref)]),
+    Covered = [Entry || Key <- Keys, Entry <- lookup(Key), covers(Ref, Entry#entry.ref)],
     lists:foreach(fun remove/1, Covered).
 
 %% A later failure may have replaced the entry.
@@ -183,6 +189,11 @@ covers(Alarm, Its) -> Alarm =:= Its.
 -spec key(ref()) -> key().
 key({_Sender, {cast, Stream, _Number}}) -> {cast, Stream};
 key({Entity, Alarm}) -> {alarm, {Entity, holt_entity_repair:key(Alarm)}}.
+
+%% The poller has one entry per entity, which the next wake that succeeds can find without a name.
+-spec key(witness(), ref()) -> key().
+key(poller, {Entity, {alarm, _}}) -> {alarm, {Entity, unnamed}};
+key(_Witness, Ref) -> key(Ref).
 
 %% @doc Removes the entries of a type that starts anew.
 -spec clear(module()) -> ok.
@@ -233,7 +244,8 @@ local(Type, Owner, Limit) ->
     [describe(Entry) || {_, Key} <- lists:sublist(Ranked, Limit), Entry <- lookup(Key)].
 
 -spec describe(#entry{}) -> holt_entity:stuck().
-describe(#entry{key = Key, ref = {Sender, _} = Ref, failure = Failure} = Entry) ->
+describe(#entry{ref = {Sender, _} = Ref, failure = Failure} = Entry) ->
+    Key = key(Ref),
     #{
         kind => kind(Key),
         sender => shown(Sender),

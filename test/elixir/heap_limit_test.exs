@@ -10,7 +10,7 @@ defmodule Holt.HeapLimitTest do
   # A node with these arguments halts when it needs more than 600 MB.
   @small ~w(+MMscs 600 +MMsco true +MMscrpm false +Musac false -env ERL_CRASH_DUMP_SECONDS 0)c
   @unlimited "def init(_id), do: {:ok, []}"
-  @work [cast: :cast, unnamed: {:alarm, 0}]
+  @work [cast: :cast, unnamed: {:alarm, 0}, named: {:alarm, :report, 0}]
 
   @moduletag timeout: 300_000
 
