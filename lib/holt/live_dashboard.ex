@@ -12,9 +12,9 @@ defmodule Holt.LiveDashboard do
         additional_pages: [holt: MyAppWeb.HoltPage]
 
   The page begins with the cluster's problems. It then shows the nodes and why one is not ready, the
-  stuck casts and alarms, the children that are down, each instance with its spread over the nodes,
-  and the busiest entities. It can open one failure with its stack trace, and look up an entity by
-  its id. If the dashboard has `allow_destructive_actions: true`, a stuck cast or alarm can be
+  stuck casts, alarms and tasks, the children that are down, each instance with its spread over the
+  nodes, and the busiest entities. It can open one failure with its stack trace, and look up an
+  entity by its id. If the dashboard has `allow_destructive_actions: true`, what is stuck can be
   retried or discarded.
 
   The page is compiled in your application, so holt does not depend on Phoenix. See the

@@ -20,6 +20,8 @@ defmodule Holt.DashboardViewTest do
 
     def handle_alarm(state), do: {:noreply, state}
     def handle_alarm(_name, _state), do: raise("no reminder")
+
+    def handle_info({:holt_task, _name, _outcome}, _state), do: raise("no statement")
   end
 
   setup context do
@@ -102,6 +104,27 @@ defmodule Holt.DashboardViewTest do
     # The answers about the first entity arrive after the second was asked for.
     asking = Page.handle_params(page, %{"type" => inspect(Account), "id" => ~s("42")})
     assert lines(visit(asking, type: inspect(Account), id: "7"), "alarms") == []
+  end
+
+  test "a lookup shows tasks without their arguments, and a stuck one can be discarded" do
+    export = {:task, :export, {Process, :sleep, [:infinity]}}
+    :ok = Account.call(1, {:set, [export, {:task, :statement, {String, :length, ["hunter2"]}}]})
+    Lab.await(fn -> length(lines(open(node(), false), "stuck")) == 1 end)
+    Lab.await(fn -> Enum.join(lines(look_up("1"), "tasks")) =~ "finished" end)
+
+    page = visit(open(node(), true), type: inspect(Account), id: "1")
+    assert [running, "{:task, :statement} | finished | " <> _] = lines(page, "tasks")
+    assert running == "{:task, :export} | running | 0"
+    assert lines(page, "alarms") == []
+    assert hd(lines(page, "instances")) =~ "tasks 1"
+    assert hd(lines(page, "stuck")) =~ "Account 1 | its task | {:task, :statement} | "
+    assert hd(lines(follow(page, "stuck", "Details"), "reason")) =~ "no statement"
+    refute inspect(page, limit: :infinity) =~ "hunter2"
+
+    page = click(page, "discard", hd(table(page, "stuck").rows).id)
+    assert hd(alerts(page)) =~ "Discarded the task for "
+    assert lines(look_up("1"), "tasks") == [running]
+    :ok = Account.delete(1)
   end
 
   @tag :extended

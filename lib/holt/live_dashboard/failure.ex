@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.LiveDashboard.Failure do
   @moduledoc false
-  # The dashboard's view of one stuck cast or alarm, or of one child that is down.
+  # The dashboard's view of one stuck cast, alarm or task, or of one child that is down.
 
   import Holt.LiveDashboard.Parts
 
@@ -25,7 +25,7 @@ defmodule Holt.LiveDashboard.Failure do
 
   @spec stuck(:holt_entity.stuck()) :: [Parts.table()]
   defp stuck(stuck) do
-    from = if stuck.kind == :alarm, do: text("its alarm"), else: entity(stuck.sender)
+    from = if stuck.kind == :cast, do: entity(stuck.sender), else: text("its #{stuck.kind}")
     figures = [text(stuck.attempts), time(stuck.next_attempt), text(stuck.waiting)]
     columns = ["To", "From", "Attempts", "Next attempt", "Waiting"]
     summary = row([entity(stuck.receiver), from | figures])

@@ -7,7 +7,7 @@ defmodule Holt.LiveDashboard.Page do
   alias Holt.LiveDashboard.Id
 
   @stuck_max 100
-  # The most alarms and receivers of an entity, and the most senders on each node.
+  # The most alarms, tasks and receivers of an entity, and the most senders on each node.
   @lookup_max 20
   @busiest_max 10
   # The jobs have shorter limits of their own. This one is for a selected node that hangs.

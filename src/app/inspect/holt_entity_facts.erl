@@ -19,6 +19,7 @@
     entity := address(), casts := pos_integer(), message := term(), failures => pos_integer()
 }.
 -type alarm() :: #{message := term(), at := UnixMs :: integer(), failures := non_neg_integer()}.
+-type task() :: #{message := term(), status := atom(), failures := non_neg_integer()}.
 -type local() :: #{
     process := {pid(), Mailbox :: non_neg_integer()} | none,
     handles := {Callback :: atom(), Messages :: [term()], Senders :: [address()]} | none,
@@ -30,7 +31,12 @@
     failure := {UnixMs :: integer(), Why :: term()} | none
 }.
 -type stored() ::
-    {ok, #{has_state := boolean(), alarms := first(alarm()), receivers := first(stream())}}
+    {ok, #{
+        has_state := boolean(),
+        alarms := first(alarm()),
+        tasks := first(task()),
+        receivers := first(stream())
+    }}
     | {error, Why :: term()}.
 
 %% @doc Returns what is in this node's memory.  It does not use the store.
@@ -116,14 +122,23 @@ read(Config, Key) ->
 
 -spec describe(holt_entity_row:row(), module(), Limit :: pos_integer()) -> stored().
 describe(#{marks := Marks, outbox := Outbox} = Row, Type, Limit) ->
-    Alarms = alarms(Row),
     Streams = lists:map(fun stream/1, holt_entity_outbox:parcels(Outbox)),
     Longest = [redact(Stream, To) || #{entity := {To, _}} = Stream <- longest(Streams, Limit)],
     {ok, #{
         has_state => not is_map_key(blank, Marks),
-        alarms => {[redact(Alarm, Type) || Alarm <- lists:sublist(Alarms, Limit)], length(Alarms)},
+        alarms => first(alarms(Row), Type, Limit),
+        tasks => first(tasks(Row), Type, Limit),
         receivers => {Longest, length(Streams)}
     }}.
+
+-spec first([Item], module(), Limit :: pos_integer()) -> first(Item) when Item :: alarm() | task().
+first(Items, Type, Limit) ->
+    {[redact(Item, Type) || Item <- lists:sublist(Items, Limit)], length(Items)}.
+
+-spec tasks(holt_entity_row:row()) -> [task()].
+tasks(#{schedule := Schedule}) ->
+    Tasks = maps:to_list(holt_entity_tasks:describe(none, Schedule)),
+    [Task#{message => {task, Name}} || {Name, Task} <- lists:sort(Tasks)].
 
 -spec alarms(holt_entity_row:row()) -> [alarm()].
 alarms(#{alarm := Unnamed, schedule := Schedule} = Row) ->
@@ -146,6 +161,6 @@ longest(Streams, Limit) ->
     Ranked = lists:sort([{-Casts, Stream} || #{casts := Casts} = Stream <- Streams]),
     [Stream || {_, Stream} <- lists:sublist(Ranked, Limit)].
 
--spec redact(Item, Receiver :: module()) -> Item when Item :: stream() | alarm().
+-spec redact(Item, Receiver :: module()) -> Item when Item :: stream() | alarm() | task().
 redact(#{message := Message} = Item, Type) ->
     Item#{message := holt_entity_redaction:message(Message, Type)}.

@@ -13,12 +13,16 @@
 -define(KEEPER_MS, 500).
 
 -type question() ::
-    {children, Sup :: atom(), Ids :: [term()]} | {lease, Id :: term()} | {stuck, module()} | none.
+    {children, Sup :: atom(), Ids :: [term()]}
+    | {lease, Id :: term()}
+    | {stuck | tasks, module()}
+    | none.
 -type answer() :: #{
     {child, Sup :: atom(), Id :: term()} => holt_keeper:info() | busy,
     %% The number of start functions that are running.
     {starting, Sup :: atom()} => non_neg_integer(),
     {stuck, module(), cast | alarm} => non_neg_integer(),
+    {tasks, module()} => non_neg_integer(),
     %% Present on the node that holds the lease.
     {lease, Id :: term()} => held
 }.
@@ -52,5 +56,10 @@ fact({lease, Id}) ->
     [{{lease, Id}, held} || Config =/= none, holt_singleton_lease:standing(Config) =/= error];
 fact({stuck, Type}) ->
     [{{stuck, Type, Kind}, holt_entity_stuck:count(Type, Kind)} || Kind <- [cast, alarm]];
+fact({tasks, Type}) ->
+    case holt_entity_config:find(Type) of
+        {invalid, _NotRunning} -> [];
+        Config -> [{{tasks, Type}, holt_entity_metrics:get(Config, entity_tasks_running)}]
+    end;
 fact(_Other) ->
     [].

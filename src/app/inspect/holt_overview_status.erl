@@ -83,7 +83,7 @@ instance(#{title := Title, kind := Kind, members := Members} = Instance, Answers
         name => Title,
         kind => Kind,
         state => instance_state(Instance),
-        counts => maps:from_list(totals(Instance) ++ stuck(Instance, Answers)),
+        counts => maps:from_list(totals(Instance) ++ work(Instance, Answers)),
         members => [member(Member, Instance, Answers) || Member <- Members],
         down => down(Instance, Answers)
     }.
@@ -105,13 +105,15 @@ columns(leased_singleton) -> [{running, running}];
 columns(entity) -> [{active, running}, {down, down}];
 columns(_Supervisor) -> [{running, running}, {down, down}].
 
--spec stuck(instance(), answers()) -> [{stuck_casts | stuck_alarms, non_neg_integer()}].
-stuck(#{kind := entity, title := Type}, Answers) ->
-    Sum = fun(Kind) ->
-        lists:sum([fact({stuck, Type, Kind}, Node, Answers, 0) || Node <- maps:keys(Answers)])
-    end,
-    [{stuck_casts, Sum(cast)}, {stuck_alarms, Sum(alarm)}];
-stuck(_Instance, _Answers) ->
+-spec work(instance(), answers()) -> [{stuck_casts | stuck_alarms | tasks, non_neg_integer()}].
+work(#{kind := entity, title := Type}, Answers) ->
+    Sum = fun(Key) -> lists:sum([fact(Key, Node, Answers, 0) || Node <- maps:keys(Answers)]) end,
+    Stuck = [{stuck_casts, Sum({stuck, Type, cast})}, {stuck_alarms, Sum({stuck, Type, alarm})}],
+    case Sum({tasks, Type}) of
+        0 -> Stuck;
+        Tasks -> [{tasks, Tasks} | Stuck]
+    end;
+work(_Instance, _Answers) ->
     [].
 
 -spec fact(Key :: tuple(), node(), answers(), Default :: term()) -> term().

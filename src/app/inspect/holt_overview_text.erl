@@ -11,7 +11,7 @@
 -define(LABEL_MAX, 60).
 -define(REASON_MAX, 160).
 %% Counts are printed in this order.
--define(COUNTS, [names, memberships, groups, keys, active, running, down]).
+-define(COUNTS, [names, memberships, groups, keys, active, running, down, tasks]).
 
 -type text() :: unicode:chardata().
 -type instance() :: holt_cluster:instance_status().
