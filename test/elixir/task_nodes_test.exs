@@ -1,0 +1,94 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.TaskNodesTest do
+  @moduledoc "The tasks of entities while nodes halt, join and run release 0.7.0."
+  use ExUnit.Case, async: true
+
+  alias Holt.Test
+  alias Lab.Tasks
+
+  @old :holt_ct_release.args("0.7.0")
+
+  @moduletag timeout: 300_000
+
+  setup_all do: [db: Holt.TestDatabase.start()]
+
+  setup %{db: db, line: line} do
+    journal = Path.join(System.tmp_dir!(), "holt-tasks-#{System.pid()}-#{line}")
+    File.write!(journal, "")
+    on_exit(fn -> File.rm(journal) end)
+    {:ok, _} = :holt_ct_postgres.sql(db, "DELETE FROM holt_store")
+    type = :holt_entity.child_spec(Tasks, %{store: Lab.Changes.store(), poll_ms: 200})
+    [journal: journal, children: [:holt_ct_postgres.pool(db), type]]
+  end
+
+  @tag :extended
+  test "a task that halts its VM ends with an error after its attempts", context do
+    %{nodes: nodes} = Lab.cluster(3, children: context.children)
+    [first | _] = Lab.ready(nodes, [Tasks])
+    request = {:set, {:task, :job, {Tasks, :halt, [context.journal]}, attempts: 2}}
+    Test.call(first, :timer, :apply_after, [500, :holt_entity, :call, [Tasks, 1, request]])
+
+    Lab.await(fn -> Enum.count(nodes, &Lab.running?/1) == 1 end, 120_000)
+    [survivor] = Enum.filter(nodes, &Lab.running?/1)
+    Lab.await(fn -> peek(survivor, 1) != {:ok, [:set]} end, 120_000)
+    assert peek(survivor, 1) == {:ok, [{:error, :node_lost}, :set]}
+    assert [key, key] = runs(context)
+  end
+
+  test "a join moves idle entities, and repeats no task", context do
+    cluster = Lab.cluster(1, children: context.children)
+    [old] = Lab.ready(cluster.nodes, [Tasks])
+    {busy, idle} = Enum.split(1..200, 40)
+    for id <- busy, do: :ok = call(old, id, {:set, waiting(context)})
+    for id <- idle, do: ^old = call(old, id, :node)
+    Lab.await(fn -> length(runs(context)) == 40 end)
+
+    [_, new] = nodes = Lab.ready([old, Test.add_node(cluster)], [Tasks])
+    Lab.await(fn -> Enum.count(idle, &(call(new, &1, :node) == new)) > 40 end)
+    assert Enum.uniq(for id <- busy, do: call(new, id, :node)) == [old]
+
+    for node <- nodes, do: Lab.set(node, :finish, true)
+    for id <- busy, do: Lab.await(fn -> peek(new, id) == {:ok, [{:ok, :finished}, :set]} end)
+    assert length(runs(context)) == 40
+  end
+
+  @tag skip: :holt_ct_release.missing("0.7.0")
+  test "no task is set beside 0.7.0, which refuses a row with one and leaves it whole", context do
+    cluster = Lab.cluster(1, children: context.children)
+    [new] = Lab.ready(cluster.nodes, [Tasks])
+    :ok = call(new, :running, {:set, waiting(context)})
+    :ok = call(new, :ended, {:set, {:task, :job, {:erlang, :abs, [-1]}}})
+    Lab.await(fn -> peek(new, :ended) == {:ok, [{:ok, 1}, :set]} and runs(context) != [] end)
+
+    [_, old] = Lab.ready([new, Test.add_node(cluster, args: @old)], [Tasks])
+    [on_new, on_old] = for n <- [new, old], do: Enum.find(1..100, &(call(new, &1, :node) == n))
+    assert call(new, on_new, {:set, waiting(context)}) == {:exit, {:older_members, [old]}}
+    assert {:exit, {:bad_return, _, _}} = call(new, on_old, {:set, waiting(context)})
+    assert {peek(new, on_new), peek(new, on_old)} == {:error, :error}
+
+    :ok = Test.shutdown(new)
+    row = row(context.db, :running)
+    assert call(old, :running, {:set, []}) == {:exit, {:undecodable_state, {:newer_format, 2}}}
+    assert call(old, :ended, {:set, []}) == :ok
+    Lab.await(fn -> Test.call(old, :holt_entity, :stuck, [Tasks]) != [] end)
+    :ok = Test.shutdown(old)
+    assert row(context.db, :running) == row
+
+    [last] = Lab.ready([Test.add_node(cluster, env: [lab: [finish: true]])], [Tasks])
+    Lab.await(fn -> peek(last, :running) == {:ok, [{:ok, :finished}, :set]} end)
+    assert [key, key] = runs(context)
+  end
+
+  defp waiting(context), do: {:task, :job, {Tasks, :wait, [context.journal]}}
+  defp runs(context), do: String.split(File.read!(context.journal))
+  defp peek(node, id), do: Test.call(node, :holt_entity, :peek, [Tasks, id])
+
+  defp call(node, id, request),
+    do: Test.call(node, Lab, :attempt, [:holt_entity, :call, [Tasks, id, request, 30_000]])
+
+  defp row(db, id) do
+    sql = "SELECT data, due_ms FROM holt_store WHERE key = $1"
+    {:ok, [row]} = :holt_ct_postgres.sql(db, sql, [:holt_entity_key.encode(id)])
+    row
+  end
+end
