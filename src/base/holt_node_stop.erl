@@ -18,9 +18,16 @@
 %%        the instances that still run hand over, and pause          holt_app
 %%        the casts that are left go to another node                 holt_outbox
 %% '''
+%%
+%% The waits of step 2 overlap where the order allows it: see {@link holt_entity_overlap},
+%% {@link holt_singleton_releases} and {@link holt_goodbye}.  After 10 s a stop is <em>slow</em>.
+%% Then {@link holt_slow_stop} logs its cause, and {@link holt_cast_forwarder} passes casts on.
 -module(holt_node_stop).
 
 -export([phase/0, has_booted/0, is_stopping/0, is_requested/0, began_ms/0, note_request/0]).
+-export([slow_ms/0, send_when_slow/1]).
+
+-define(SLOW_MS, 10000).
 
 -spec phase() -> booting | running | stopping.
 phase() ->
@@ -61,5 +68,20 @@ began_ms() ->
 %% @doc Notes that the node has been asked to stop.
 -spec note_request() -> ok.
 note_request() ->
-    _IsNew = holt_node_facts:put_new(?MODULE, holt_deadline:now_ms()),
-    ok.
+    IsNew = holt_node_facts:put_new(?MODULE, holt_deadline:now_ms()),
+    case IsNew andalso holt_node_facts:get({?MODULE, when_slow}) of
+        {Pid, Message} ->
+            _ = erlang:send_after(?SLOW_MS, Pid, Message),
+            ok;
+        _KnownOrUnwatched ->
+            ok
+    end.
+
+-spec slow_ms() -> pos_integer().
+slow_ms() ->
+    ?SLOW_MS.
+
+%% @doc Has the calling process get a message when a stop becomes slow.  Only one process may ask.
+-spec send_when_slow(Message :: term()) -> ok.
+send_when_slow(Message) ->
+    holt_node_facts:put({?MODULE, when_slow}, {self(), Message}).

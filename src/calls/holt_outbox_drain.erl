@@ -3,7 +3,7 @@
 %% @doc Lets an instance that is about to stop wait for its casts in {@link holt_outbox}.
 -module(holt_outbox_drain).
 
--export([await/2]).
+-export([await/2, step_ms/0]).
 
 %% The wait ends when no cast was delivered for this time.  It is also all that a member waits if
 %% another one can take the casts.
@@ -15,16 +15,23 @@
 %% @doc Waits until the casts to an instance, or to a kind of target, are delivered, as long as they
 %% make progress.
 -spec await(InstanceOrKind :: atom(), Member :: last | not_last) -> ok.
-await(Scope, last) ->
-    await(Scope, holt_backlog:progress(Scope), last_deadline());
-await(Scope, not_last) ->
-    ok = await(Scope, holt_backlog:progress(Scope), holt_deadline:new(not_last_ms())),
+await(Scope, Member) ->
+    Deadline =
+        case Member of
+            last -> last_deadline();
+            not_last -> holt_deadline:new(not_last_ms())
+        end,
+    ok = await(Scope, holt_backlog:progress(Scope), Deadline),
     case {holt_backlog:progress(Scope), holt_node_stop:phase()} of
         {Progress, stopping} when Progress =/= empty ->
             holt_node_facts:put({?MODULE, has_waited}, true);
         _EmptyOrRunning ->
             ok
     end.
+
+-spec step_ms() -> pos_integer().
+step_ms() ->
+    ?STEP_MS.
 
 %% All queues are served during any wait, so a full one has counted for the later instances too.
 %% An outage would otherwise cost a step for each of them, and the node would be killed before it
@@ -38,18 +45,31 @@ not_last_ms() ->
 
 -spec await(atom(), Before :: non_neg_integer() | empty, holt_deadline:deadline()) -> ok.
 await(Scope, Before, Deadline) ->
+    HasWaited = holt_node_facts:get({?MODULE, has_waited}) =:= true,
+    Result = step(HasWaited, Scope, min(holt_deadline:new(?STEP_MS), Deadline)),
+    case {holt_backlog:progress(Scope), holt_deadline:left(Deadline)} of
+        {Now, Left} when Result =:= stalled; Now =:= empty; Now =:= Before; Left =:= 0 -> ok;
+        {Now, _} -> await(Scope, Now, Deadline)
+    end.
+
+%% The queues that an earlier wait has given up on are still there, and are not waited for again.
+-spec step(HasWaited :: boolean(), atom(), holt_deadline:deadline()) -> empty | stalled | late.
+step(true, Scope, Deadline) ->
+    Try = fun() ->
+        case holt_backlog:progress(Scope) =/= empty andalso holt_outbox:is_live(Scope, ?STEP_MS) of
+            true -> again;
+            false -> stalled
+        end
+    end,
+    holt_deadline:poll(Try, Deadline, late);
+step(false, Scope, Deadline) ->
     Try = fun() ->
         case holt_backlog:progress(Scope) of
             empty -> empty;
             _ -> again
         end
     end,
-    Topics = [holt_backlog:empty_topic(Scope)],
-    _ = holt_wait:until(Topics, Try, min(holt_deadline:new(?STEP_MS), Deadline), late),
-    case {holt_backlog:progress(Scope), holt_deadline:left(Deadline)} of
-        {Now, Left} when Now =:= empty; Now =:= Before; Left =:= 0 -> ok;
-        {Now, _} -> await(Scope, Now, Deadline)
-    end.
+    holt_wait:until([holt_backlog:empty_topic(Scope)], Try, Deadline, late).
 
 %% The instances of a stopping node share one deadline, since an entity may keep casting to itself.
 -spec last_deadline() -> holt_deadline:deadline().

@@ -3,7 +3,7 @@
 %% @doc Passes the undelivered casts of a stopping node to another one.
 -module(holt_recast).
 
--export([pass_on/1]).
+-export([pass_on/2]).
 
 -export_type([queue/0, queues/0]).
 
@@ -20,27 +20,45 @@
 -define(PAUSED_MS, 8000).
 
 %% @doc Returns when other nodes have the casts.  Those that no node takes are logged as dropped.
--spec pass_on(queues()) -> ok.
-pass_on(Queues) ->
-    Instance = fun({{Kind, Address}, _, _}) -> Kind:instance(Address) end,
-    Deadline = holt_deadline:new(?PAUSED_MS),
-    PassOn = fun(Name, Own) -> pass_on(Own, holt_elsewhere:await_nodes(Name, Deadline)) end,
-    maps:foreach(PassOn, maps:groups_from_list(Instance, Queues)).
+%% A queue goes to its heir if it has one, behind the earlier casts of the same `Sender'.
+-spec pass_on([{Heir :: node() | none, queue()}], Sender :: pid()) -> ok.
+pass_on(Queues, Sender) ->
+    Route = fun({Heir, {{Kind, Address}, _, _}}) -> {Heir, Kind:instance(Address)} end,
+    Groups = maps:groups_from_list(Route, fun({_Heir, Queue}) -> Queue end, Queues),
+    %% A peer that does not answer would otherwise cost its time for each instance.
+    Tasks = [
+        spawn_monitor(fun() -> pass_on(Own, candidates(Heir, Instance), Sender) end)
+     || {{Heir, Instance}, Own} <- maps:to_list(Groups)
+    ],
+    lists:foreach(fun await/1, Tasks).
+
+-spec await({pid(), reference()}) -> ok.
+await({_Pid, Monitor}) ->
+    receive
+        {'DOWN', Monitor, process, _, _} -> ok
+    end.
+
+-spec candidates(Heir :: node() | none, Instance :: atom()) -> [node()].
+candidates(Heir, Instance) ->
+    case holt_remote:is_linked(Heir) of
+        true -> [Heir];
+        false -> holt_elsewhere:await_nodes(Instance, holt_deadline:new(?PAUSED_MS))
+    end.
 
 %% A chunk that fails may have arrived, so it goes to no other node.
--spec pass_on(queues(), [node()]) -> ok.
-pass_on([], _Nodes) ->
+-spec pass_on(queues(), [node()], Sender :: pid()) -> ok.
+pass_on([], _Nodes, _Sender) ->
     ok;
-pass_on(Queues, []) ->
+pass_on(Queues, [], _Sender) ->
     drop(Queues, node_stops);
-pass_on(Queues, [Node | Others] = Nodes) ->
+pass_on(Queues, [Node | Others] = Nodes, Sender) ->
     {Chunk, Rest} = chunk(Queues, ?CHUNK_BYTES, []),
-    try holt_remote:rpc(Node, holt_outbox, inherit, [Chunk], ?CHUNK_MS) of
-        _ -> pass_on(Rest, Nodes)
+    try holt_remote:server_call({holt_outbox, Node}, {inherit, Chunk, Sender}, ?CHUNK_MS) of
+        ok -> pass_on(Rest, Nodes, Sender)
     catch
-        exit:Reason ->
+        exit:{Reason, _CallWithCasts} ->
             ok = drop(Chunk, {outcome_unknown, Reason}),
-            pass_on(Rest, Others)
+            pass_on(Rest, Others, Sender)
     end.
 
 -spec chunk(queues(), Room :: integer(), queues()) -> {Chunk :: queues(), Rest :: queues()}.

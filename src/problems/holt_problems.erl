@@ -3,7 +3,7 @@
 %% @doc Looks at this node each second, logs the beginning and the end of each problem, and
 %% publishes those that are open.  {@link holt_problem_ledger} decides when that is.
 %%
-%% A look reads a few tables that are empty on a healthy node, and calls no process.
+%% A look reads a few tables that are empty on a healthy node, and calls no process but `init'.
 -module(holt_problems).
 
 -behaviour(gen_server).
@@ -106,6 +106,7 @@ handle_cast(_Message, Data) ->
 handle_info(tick, #data{clocks = Clocks} = Data) ->
     Began = holt_deadline:now_ms(),
     ok = holt_entity_running:sweep(),
+    ok = holt_slow_stop:look(),
     Next = look(holt_conditions:take(), Data#data{clocks = holt_clock_offsets:announce(Clocks)}),
     PauseMs = min(?SPACING * (holt_deadline:now_ms() - Began), ?LOOK_MS_MAX),
     _ = erlang:send_after(max(?LOOK_MS, PauseMs), self(), tick),

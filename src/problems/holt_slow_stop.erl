@@ -1,0 +1,123 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Logs what a slow stop of the node is waiting for: after 10 s, 20 s, 40 s and so on.
+%%
+%% That may be any process of the user's.  A supervisor monitors the child that it is stopping, so
+%% the stop waits for the monitored children that are not such supervisors themselves.
+-module(holt_slow_stop).
+
+-include_lib("kernel/include/logger.hrl").
+
+-export([look/0]).
+
+-define(SHOWN_MAX, 5).
+
+%% @doc Logs the line if it is due.
+-spec look() -> ok.
+look() ->
+    case holt_node_stop:began_ms() of
+        none -> ok;
+        Began -> look(holt_deadline:now_ms() - Began, due_ms())
+    end.
+
+-spec due_ms() -> pos_integer().
+due_ms() ->
+    case holt_node_facts:get(?MODULE) of
+        none -> holt_node_stop:slow_ms();
+        Ms -> Ms
+    end.
+
+-spec look(Ms :: integer(), DueMs :: pos_integer()) -> ok.
+look(Ms, DueMs) when Ms < DueMs ->
+    ok;
+look(Ms, DueMs) ->
+    Children = [Child || Pid <- processes(), Child <- awaited(Pid), awaited(Child) =:= []],
+    Cause = cause(holt_node_stop:is_stopping(), Children),
+    %% If the stop has just moved on, the next look finds the cause.
+    case Children =:= [] orelse lists:any(fun erlang:is_process_alive/1, Children) of
+        true ->
+            ?LOG_WARNING(
+                "holt: this node has been stopping for ~b s, and is waiting for ~ts",
+                [Ms div 1000, Cause],
+                holt_log:meta()
+            ),
+            holt_node_facts:put(?MODULE, 2 * DueMs);
+        false ->
+            ok
+    end.
+
+-spec cause(IsStopping :: boolean(), Children :: [pid()]) -> unicode:chardata().
+cause(false, _Children) ->
+    "the processes of the default instance to move, or for another handler of SIGTERM";
+cause(true, []) ->
+    "the prep_stop/1 or stop/1 of an application";
+cause(true, Children) ->
+    list(fun describe/1, Children).
+
+%% A supervisor that has nothing to do waits in `gen_server'.
+-spec awaited(pid()) -> [pid()].
+awaited(Pid) ->
+    case info(Pid, current_function) of
+        [{Module, _, _}] when Module =:= supervisor; Module =:= 'Elixir.DynamicSupervisor' ->
+            Monitors = lists:append(info(Pid, monitors)),
+            [Child || {process, Child} <- Monitors, is_pid(Child), node(Child) =:= node()];
+        _ ->
+            []
+    end.
+
+-spec describe(pid()) -> unicode:chardata().
+describe(Pid) ->
+    case {proc_lib:translate_initial_call(Pid), types_beside(Pid)} of
+        {{holt_entity_host, _, _}, [Type]} ->
+            ["the entities of ", holt_log:instance(Type), callbacks(Type)];
+        {{holt_entity_drain, _, _}, [Type]} ->
+            ["queued casts, before ", holt_log:instance(Type), " stops"];
+        {{holt_outbox, _, _}, _} ->
+            "another node to take the queued casts";
+        {{holt_instance, _, _}, _} ->
+            ["the children or the peers of instance ", name(Pid)];
+        {{holt_singleton_lease, _, _}, _} ->
+            All = holt_singleton_sup:all(),
+            Ids = [Id || #{id := Id, lease := Its} <- All, whereis(Its) =:= Pid],
+            ["the child or the store of singleton " | [holt_error:show(Id, 10) || Id <- Ids]];
+        {{Module, _, _}, _} ->
+            Parents = [[" under ", name(Parent)] || Parent <- info(Pid, parent), is_pid(Parent)],
+            ["process ", name(Pid), " (", holt_error:show(Module, 10), ")", Parents]
+    end.
+
+-spec types_beside(pid()) -> [module()].
+types_beside(Pid) ->
+    [
+        Type
+     || #{name := Type, host := Host} <- holt_entity_config:hosted(),
+        info(whereis(Host), parent) =:= info(Pid, parent)
+    ].
+
+-spec callbacks(module()) -> unicode:chardata().
+callbacks(Type) ->
+    case [Id || {_Since, {Its, Id}, _Pid} <- lists:sort(holt_entity_running:all()), Its =:= Type] of
+        [] -> " to send their deferred replies and to save";
+        Ids -> [" (in a callback: ", list(fun(Id) -> holt_error:show(Id, 10) end, Ids), ")"]
+    end.
+
+-spec name(pid()) -> unicode:chardata().
+name(Pid) ->
+    case info(Pid, registered_name) of
+        [Name] -> holt_log:instance(Name);
+        [] -> pid_to_list(Pid)
+    end.
+
+-spec list(fun((Item) -> unicode:chardata()), [Item, ...]) -> unicode:chardata().
+list(Show, Items) when length(Items) > ?SHOWN_MAX ->
+    {Shown, Others} = lists:split(?SHOWN_MAX, Items),
+    [list(Show, Shown), " and ", integer_to_list(length(Others)), " more"];
+list(Show, Items) ->
+    lists:join(", ", lists:map(Show, Items)).
+
+%% Any of these processes may exit at any moment.
+-spec info(pid() | port() | undefined, current_function | monitors | parent | registered_name) ->
+    [term()].
+info(Pid, Item) when is_pid(Pid), node(Pid) =:= node() ->
+    [Value || {_, Value} <- [process_info(Pid, Item)]];
+info(_GoneOrRemote, _Item) ->
+    [].
