@@ -64,6 +64,7 @@ section(children, Setup, Rounds) -> bench_children:section(Setup, Rounds);
 section(named, Setup, Rounds) -> bench_children:named(Setup, Rounds);
 section(failover, Setup, Rounds) -> bench_children:failover(Setup, Rounds);
 section(stops, Setup, Rounds) -> bench_stops:stops(Setup, Rounds);
+section(type_stops, Setup, Rounds) -> bench_type_stops:section(Setup, Rounds);
 section(neighbours, Setup, Rounds) -> bench_stops:neighbours(Setup, Rounds);
 section(previous, Setup, Rounds) -> bench_children:previous(Setup, Rounds);
 section(names, Setup, Rounds) -> bench_registered:section(Setup, Rounds);

@@ -40,11 +40,14 @@ handle_cast(_Message, Config) ->
 
 %% @private
 -spec terminate(term(), config()) -> ok.
-terminate(_Reason, #{name := Name, supervisor := Sup}) ->
+terminate(_Reason, #{name := Name, supervisor := Sup} = Config) ->
     ok = holt_node_facts:put({?MODULE, Name}, true),
+    ok = holt_entity_overlap:begin_stop(),
+    HasLeft = holt_entity_overlap:has_left(Config),
     case {holt_placement:takers(Sup) -- [{Sup, node()}], holt_node_stop:phase()} of
         %% The casts to the types that stop later may need this one, which then runs nowhere.
         {[], stopping} -> holt_outbox_drain:await(holt_target_entity, last);
         {[], _} -> holt_outbox_drain:await(Name, last);
+        _ when HasLeft -> ok;
         _ -> holt_outbox_drain:await(Name, not_last)
     end.

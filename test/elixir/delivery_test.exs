@@ -118,7 +118,10 @@ defmodule Holt.DeliveryTest do
   @tag :own_nodes
   @tag :extended
   test "a stopping node gives only one type its full wait for casts", %{a: a, b: b, book: book} do
-    for node <- [a, b], do: :ok = Test.call(node, Lab.Boot, :start, [@types])
+    # With newer versions than its peer's, no type leaves before its turn.
+    newer = for {type, options} <- @types, do: {type, [version: 2] ++ options}
+    :ok = Test.call(a, Lab.Boot, :start, [newer])
+    :ok = Test.call(b, Lab.Boot, :start, [@types])
     await_types([a, b])
 
     entities =

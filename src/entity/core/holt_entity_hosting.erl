@@ -25,6 +25,9 @@
 %%
 %% After a synchronization has failed, the map may lack saves.  The member then joins anew, so the
 %% others take its entities until it has caught up.
+%%
+%% On a stopping node a member may `leave' before its turn ({@link holt_entity_overlap}).  It comes
+%% back if no peer takes entities any more, since the processes that have yet to stop may need them.
 -module(holt_entity_hosting).
 
 -export([new/1, step/3]).
@@ -58,12 +61,13 @@
 }.
 %% A caller waits for a gate that is `pending', and goes elsewhere if it is `closed'.
 -type gate() :: {open, ViewId :: term()} | pending | closed.
--type eviction() :: stay | after_replies | at_once.
+-type eviction() :: stay | after_replies | early | at_once.
 -type job() :: warm_up | {synchronize, Number :: pos_integer()}.
 %% `lost': the nodes that have gone.  `is_new': the peers' saves may not have waited for this
 %% member.  `unchanged': the peers to leave out.
 -type sync() :: #{lost := [node()], is_new := boolean(), unchanged := [node()]}.
--type event() :: {view, view()} | {has_database, boolean()} | {done | failed, job()} | drained.
+-type event() ::
+    {view, view()} | {has_database, boolean()} | {done | failed, job()} | drained | leave.
 -type effect() ::
     {gate, gate()}
     | {status, holt_attributes:status()}
@@ -87,6 +91,7 @@
     lacks_since = none :: integer() | none,
     %% The user has drained this member, so it gets no weight back with the store.
     is_drained = false :: boolean(),
+    has_left = false :: boolean(),
 
     %% Counts the views.  One that returns, as after a short netsplit, gets a new number.
     number = 0 :: non_neg_integer(),
@@ -137,7 +142,9 @@ event({failed, {synchronize, Number}}, _Now, #hosting{synchronizing = {Number, _
 event({Outcome, _OutdatedJob}, _Now, Hosting) when Outcome =:= done; Outcome =:= failed ->
     Hosting;
 event(drained, _Now, Hosting) ->
-    Hosting#hosting{is_drained = true}.
+    Hosting#hosting{is_drained = true, has_left = false};
+event(leave, _Now, Hosting) ->
+    Hosting.
 
 -spec join_anew(hosting()) -> hosting().
 join_anew(#hosting{join = done} = Hosting) -> Hosting#hosting{join = restored};
@@ -218,8 +225,20 @@ has_able_peer(#hosting{view = #{peers := Peers}}) ->
 
 %% The host may have restored the weight just after the user has set it to 0.
 -spec publish(event(), holt_attributes:status(), hosting()) -> {hosting(), [effect()]}.
-publish(drained, _Status, Hosting) -> {Hosting, [{weight, withhold}]};
-publish(_Event, Status, Hosting) -> publish(Status, Hosting).
+publish(drained, _Status, Hosting) ->
+    {Hosting, [{weight, withhold}]};
+publish(leave, Status, #hosting{view = #{own := Own}} = Hosting) ->
+    case takes_entities(Own) andalso has_able_peer(Hosting) of
+        true -> {Hosting#hosting{has_left = true}, [{weight, withhold}]};
+        false -> publish(Status, Hosting)
+    end;
+publish(_Event, Status, #hosting{has_left = true, view = #{peers := Peers}} = Hosting) ->
+    case lists:any(fun takes_entities/1, Peers) of
+        true -> publish(Status, Hosting);
+        false -> {Hosting#hosting{has_left = false}, [{weight, restore}]}
+    end;
+publish(_Event, Status, Hosting) ->
+    publish(Status, Hosting).
 
 -spec publish(holt_attributes:status(), hosting()) -> {hosting(), [effect()]}.
 publish(withheld, #hosting{view = #{own := #{status := withheld, weight := 0}}} = Hosting) ->
@@ -289,7 +308,11 @@ synchronize(_Changes, Hosting) ->
 
 -spec evict(Before :: hosting(), hosting()) -> {hosting(), [effect()]}.
 evict(#hosting{view = Former, eviction = Last}, #hosting{view = View} = Hosting) ->
-    Eviction = eviction(View),
+    Eviction =
+        case eviction(View) of
+            after_replies when Hosting#hosting.has_left -> early;
+            Usual -> Usual
+        end,
     HasLostNames =
         Former =/= none andalso map_get(incarnation, Former) =/= map_get(incarnation, View),
     Changed = [{evict, Eviction} || Eviction =/= Last],

@@ -47,6 +47,18 @@ no_seed_breaks_a_rule_test_() ->
         ?assert(lists:sum(Starts) > 5 * ?SEEDS)
     end}.
 
+%% Members that leave at the same time may each count on the other.
+members_that_leave_early_never_all_stay_away_test_() ->
+    Play = fun(Seed) ->
+        rand:seed(exsss, Seed),
+        Actions = [leave, look, {deliver, entry}, {deliver, claim}, sync, start],
+        Step = fun(_, World) -> act(pick(Actions), pick(?NODES), World) end,
+        Played = lists:foldl(Step, settle(new(fun(Effect) -> Effect end)), lists:seq(1, 30)),
+        #{nodes := Nodes} = settle(Played),
+        length([open || #node{gate = {open, _}} <- maps:values(Nodes)])
+    end,
+    {timeout, 120, ?_assertEqual(1, lists:min(lists:map(Play, lists:seq(1, 50))))}.
+
 entities_start_twice_without_the_synchronization_test() ->
     Skip = fun
         ({synchronize, Number, #{lost := Lost}}) -> {skip_peers, Number, Lost};
@@ -247,6 +259,8 @@ act(passivate, Name, World) ->
     change(Name, fun(Node) -> Node#node{running = []} end, World);
 act(database, Name, World) ->
     change(Name, fun(Node) -> Node#node{has_database = not Node#node.has_database} end, World);
+act(leave, Name, World) ->
+    step(leave, Name, look(Name, World));
 act(drain, Name, World) ->
     Drained = change(Name, fun(N) -> publish(#{weight => 0}, N#node{is_drained = true}) end, World),
     step(drained, Name, look(Name, Drained));

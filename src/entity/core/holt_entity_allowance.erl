@@ -1,0 +1,45 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Decides how long an entity whose type stops waits for its deferred replies.  On a stopping
+%% node they may have had part of their time already ({@link holt_entity_overlap}).
+%%
+%% An entity that leaves <em>early</em>, before its type's turn, has the timer `leave' in place of
+%% `part'.  It still takes the calls that the stop may be waiting for, and each gets its full time.
+-module(holt_entity_allowance).
+
+-export([replies_ms/1, left_ms/2, may_hold/2]).
+
+-export_type([allowance/0]).
+
+-include("holt_entity_machine.hrl").
+
+-define(REPLIES_MS_MIN, 5000).
+
+%% The entity may wait for `Ms' from now, and until its youngest reply has had `EachMs'.
+-type allowance() ::
+    (Ms :: non_neg_integer()) | {Ms :: non_neg_integer(), EachMs :: non_neg_integer()}.
+
+%% @doc Returns the full time of a deferred reply or a task.
+-spec replies_ms(#{atom() => term()}) -> pos_integer().
+replies_ms(#{handoff_ms := Ms}) ->
+    max(Ms, ?REPLIES_MS_MIN).
+
+%% @doc Returns whether an entity that leaves early may leave this request to its successor.  A call
+%% from another entity may be holding up that one's stop.  The chain's other entries have expired.
+-spec may_hold(#request{}, #machine{}) -> boolean().
+may_hold(#request{origin = call, ms = Ms} = Request, #machine{timers = #{leave := _}} = Machine) ->
+    #machine{attempts = Attempts, now = #now{ms = Now}} = Machine,
+    Entities = [Entity || {Entity, Until} <- Request#request.chain, Until > Now],
+    Ms =/= plain andalso Entities =:= [] andalso map_size(Attempts) =:= 0;
+may_hold(_Request, _Machine) ->
+    false.
+
+-spec left_ms(allowance(), #machine{}) -> non_neg_integer().
+left_ms({Ms, EachMs}, #machine{now = #now{ms = Now}} = Machine) ->
+    lists:max([Ms | [Began + EachMs - Now || Began <- starts(Machine)]]);
+left_ms(Ms, _Machine) ->
+    Ms.
+
+-spec starts(#machine{}) -> [Ms :: integer()].
+starts(#machine{deferred = Deferred}) ->
+    [Began || {#request{began_ms = Began}, _Deadline} <- maps:values(Deferred)].

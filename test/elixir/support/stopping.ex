@@ -1,0 +1,96 @@
+# SPDX-License-Identifier: Apache-2.0
+for type <- [Lab.Stopping.First, Lab.Stopping.Second, Lab.Stopping.Third] do
+  defmodule type do
+    @moduledoc "An entity that can be kept busy, and tells its node's book when it terminates."
+    use Holt.Entity, distribution: :local
+
+    def init(id), do: {:ok, id}
+
+    def handle_call(:node, _from, id), do: {:reply, node(), id}
+    def handle_call(:hold, _from, id), do: {:reply, Lab.Stopping.hold({__MODULE__, id}), id}
+
+    def handle_call(:defer, from, id) do
+      spawn(fn -> GenServer.reply(from, Lab.Stopping.hold({__MODULE__, id})) end)
+      {:noreply, id}
+    end
+
+    def handle_cast(:hold, id), do: Lab.Stopping.hold({__MODULE__, id}) && {:noreply, id}
+
+    def terminate(reason, id), do: Lab.Stopping.note({:terminated, __MODULE__, id, reason})
+  end
+end
+
+defmodule Lab.Stopping.Brake do
+  @moduledoc "A child that holds up the stop of its tree until it gets `:go`."
+  use GenServer, shutdown: :infinity
+
+  def start_link(_), do: GenServer.start_link(__MODULE__, [], name: __MODULE__)
+
+  @impl true
+  def init(_), do: {:ok, Process.flag(:trap_exit, true)}
+
+  @impl true
+  def terminate(_reason, _state), do: Lab.Stopping.hold(:brake)
+end
+
+defmodule Lab.Stopping.Leases do
+  @moduledoc "A store for one node's singletons, whose releases wait for `:go`."
+  @behaviour :holt_store
+
+  @impl true
+  def init(_options, _context), do: {:ok, :leases}
+  @impl true
+  def acquire(_, _key, _ms), do: {:ok, 1, :none}
+  @impl true
+  def renew(_, _key, _token, 0), do: Lab.Stopping.hold(:release)
+  def renew(_, _key, _token, _ms), do: :ok
+  @impl true
+  def save(_, _key, token, _data, _due), do: {:ok, token}
+  @impl true
+  def delete(_, _key, _token), do: :ok
+  @impl true
+  def due(_, _now, _after, _max), do: {:ok, []}
+end
+
+defmodule Lab.Stopping do
+  @moduledoc "What the tests of a node's stop run on their nodes."
+
+  def note(term), do: send(Application.fetch_env!(:lab, :book), term)
+
+  def hold(what) do
+    note({:held, what, self()})
+    receive do: (:go -> :ok)
+  end
+
+  def call(type, id, request),
+    do: note({:answer, type, id, Lab.attempt(type, :call, [id, request, 100_000])})
+
+  @doc "Casts 1 to 5, then after `:go` 6 to 10, and after another reads the journal."
+  def write_journal do
+    for numbers <- [1..5, 6..10] do
+      for n <- numbers, do: Lab.Journal.cast(1, {:add, n})
+      hold({:cast, numbers.last})
+    end
+
+    call(Lab.Journal, 1, :list)
+  end
+
+  @doc "Has the book get what these functions return, in any process."
+  def note_returns(functions) do
+    :erlang.trace(:all, true, [:call, :arity, {:tracer, spawn(&relay_returns/0)}])
+
+    for {module, _, _} = function <- functions do
+      Code.ensure_loaded!(module)
+      1 = :erlang.trace_pattern(function, [{:_, [], [{:return_trace}]}], [:local])
+    end
+  end
+
+  defp relay_returns do
+    receive do
+      {:trace, _, :return_from, {_, name, _}, result} -> note({:returned, name, result})
+      _call -> :ok
+    end
+
+    relay_returns()
+  end
+end
