@@ -163,6 +163,10 @@ defmodule Holt.HealTest do
     keys = Enum.map(untouched, &elem(&1, 0))
     owned = for {_, id} = child <- Test.call(owner, Lab.Heal, :children, []), id in keys, do: child
     Test.call(owner, Lab.Heal, :control, [:suspend, :holt_replica])
+    # The daemon dials by itself. A minority that met it first would have nothing to settle yet.
+    :ok = Test.heal(third, minority)
+    votes = fn -> Test.call(minority, Lab.Heal, :votes, []) end
+    Lab.await(fn -> Enum.all?(votes.(), fn {_known, present} -> present > 1 end) end)
     :ok = Test.heal()
     Lab.await(fn -> Test.call(third, Lab.Heal, :claims, [owned]) -- [{minority, false}] == [] end)
     assert Kinds.call(third, keys, {:apply, :erlang, :self, []}) == Map.new(untouched)
@@ -220,7 +224,8 @@ defmodule Holt.HealTest do
 
     for {{kind, _} = key, pid} <- winners, kind in [:child, :generated, :inside_child] do
       # The daemon hides the losers' member, whose scheduler cannot settle it.
-      Lab.await(fn -> Enum.sort(Enum.map(ask.(:explain, key), & &1.visible)) == [false, true] end)
+      visible = fn -> Enum.sort(Enum.map(ask.(:explain, key), & &1.visible)) end
+      Lab.await(fn -> with [false, true] <- visible.(), do: true end)
       assert ask.(:whereis, key) == pid
     end
   end
