@@ -21,8 +21,10 @@
 -define(CASTS_MS, 3000).
 %% What a connection has kept during a netsplit arrives within this time of the first heartbeat.
 -define(RESUME_MS, 100).
-%% A stop waits so long for the replies to calls that are under way.
+%% Calls that are under way get the first time from the start of the node's stop, and at least the
+%% second from the relay's.
 -define(STOP_MS, 10000).
+-define(STOP_MS_MIN, 5000).
 
 -type proxies() :: #{Program :: pid() => Proxy :: pid()}.
 -type from() :: {Program :: pid(), Tag :: term()}.
@@ -94,12 +96,16 @@ terminate(shutdown, Proxies) when map_size(Proxies) > 0 ->
     ok = holt_call:set_relaying(false),
     maps:foreach(fun(_Program, Proxy) -> Proxy ! close end, Proxies),
     Daemons = [node(Program) || Program <- maps:keys(Proxies)],
-    ok = await_proxies(Proxies, holt_deadline:new(?STOP_MS)),
+    ok = await_proxies(Proxies, stop_deadline(holt_node_stop:began_ms())),
     %% The answers to the daemons and the casts to other nodes must leave before the VM halts.
     ok = holt_goodbye:await_sent(Daemons ++ nodes()),
     await_proxies(#{}, holt_deadline:new(0));
 terminate(_Reason, _Proxies) ->
     ok.
+
+-spec stop_deadline(BeganMs :: integer() | none) -> holt_deadline:deadline().
+stop_deadline(none) -> holt_deadline:new(?STOP_MS);
+stop_deadline(BeganMs) -> max(BeganMs + ?STOP_MS, holt_deadline:new(?STOP_MS_MIN)).
 
 %% A busy daemon reads a goodbye late, so requests may still come.
 -spec await_proxies(proxies(), holt_deadline:deadline()) -> ok.
