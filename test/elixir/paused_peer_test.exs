@@ -59,7 +59,8 @@ defmodule Holt.PausedPeerTest do
     :ok = Test.freeze(peer)
     :ok = call(stopped, Lab.Own, :cast, [:own, {:add, :n}])
     Lab.await(fn -> call(stopped, :holt_heartbeat, :state, [peer]) != :alive end)
-    stop = Task.async(Test, :call, [stopped, Supervisor, :terminate_child, [:holt_sup, :holt_outbox]])
+    outbox = [:holt_sup, :holt_outbox]
+    stop = Task.async(fn -> call(stopped, Supervisor, :terminate_child, outbox) end)
     assert Task.yield(stop, 500) == nil
     :ok = Test.thaw(peer)
     :ok = Task.await(stop, :infinity)
