@@ -10,7 +10,7 @@
 %% For entities
 -export([new/1, enter/1, leave/1]).
 %% For the node
--export([new_table/0, sweep/0, all/0]).
+-export([new_table/0, sweep/0, sweep_soon/0, all/0]).
 
 -export_type([slot/0]).
 
@@ -57,6 +57,11 @@ write(Operation, Argument) ->
     catch
         error:badarg -> ok
     end.
+
+%% @doc Asks for a sweep ahead of its time, which on a busy node may be seconds away.
+-spec sweep_soon() -> ok.
+sweep_soon() ->
+    gen_server:cast(holt_problems, sweep).
 
 %% @doc Empties the slots.  Only one process may do this.
 -spec sweep() -> ok.

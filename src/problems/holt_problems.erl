@@ -98,6 +98,9 @@ handle_call(_Request, _From, Data) ->
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
 handle_cast(look, Data) ->
     {noreply, look(holt_conditions:all(), Data)};
+handle_cast(sweep, Data) ->
+    ok = holt_entity_running:sweep(),
+    {noreply, Data};
 handle_cast(_Message, Data) ->
     {noreply, Data}.
 
