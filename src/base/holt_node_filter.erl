@@ -100,18 +100,18 @@ matches(Node, Name) ->
     Node =:= Name.
 
 %% Most instances have the default patterns, and a readiness check asks each about every node.  This
-%% spares compiling them for the usual names.
+%% spares compiling them for the usual names.  `binary:match/2' would compile its pattern too.
 -spec may_match(Name :: binary(), matcher()) -> boolean().
-may_match(Name, {?SHELLS, [unicode]}) ->
-    contains(Name, <<"remsh">>);
-may_match(Name, {?SCRIPTS, [unicode]}) ->
-    contains(Name, <<"_upgrader_">>) orelse contains(Name, <<"_maint_">>);
-may_match(_Name, _Matcher) ->
-    true.
+may_match(<<"remsh", _/binary>>, {?SHELLS, [unicode]}) -> true;
+may_match(_Name, {?SHELLS, [unicode]}) -> false;
+may_match(Name, {?SCRIPTS, [unicode]}) -> may_be_script(Name);
+may_match(_Name, _Matcher) -> true.
 
--spec contains(binary(), Part :: binary()) -> boolean().
-contains(Name, Part) ->
-    binary:match(Name, Part) =/= nomatch.
+-spec may_be_script(Name :: binary()) -> boolean().
+may_be_script(<<"_upgrader_", _/binary>>) -> true;
+may_be_script(<<"_maint_", _/binary>>) -> true;
+may_be_script(<<_, Rest/binary>>) -> may_be_script(Rest);
+may_be_script(<<>>) -> false.
 
 -spec matcher(pattern()) -> matcher().
 matcher(Node) when is_atom(Node) ->
