@@ -74,6 +74,20 @@ clock_step_is_reported(void)
   pair_end(&f.pair, &f.heap);
 }
 
+/* One end acknowledges the delta, and each vector of the writer until that is
+ * settled.  The other end has written nothing, and gets no ack. */
+static void
+most_vectors_need_no_ack(void)
+{
+  struct fixture f;
+  fixture_init(&f);
+  watch(&f, 1);
+  CU_ASSERT_EQUAL(pair_register(&f.pair, 0, "name", 1), 0);
+  CU_ASSERT(rests(&f));
+  CU_ASSERT(f.pair.sent[HOLT_PACKET_ACK] < f.pair.sent[HOLT_PACKET_VECTOR]);
+  pair_end(&f.pair, &f.heap);
+}
+
 void test_rest_suite(void);
 
 void
@@ -83,4 +97,5 @@ test_rest_suite(void)
   CU_ADD_TEST(suite, both_hosts_must_watch);
   CU_ADD_TEST(suite, change_is_repeated_until_it_arrives);
   CU_ADD_TEST(suite, clock_step_is_reported);
+  CU_ADD_TEST(suite, most_vectors_need_no_ack);
 }
