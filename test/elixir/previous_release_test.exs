@@ -17,10 +17,41 @@ defmodule Holt.PreviousReleaseTest do
   @moduletag skip: :holt_ct_release.missing(@release)
 
   test "nothing is lost under requests, forward and back" do
+    deploy_and_roll_back([], fn _nodes, _instances -> [] end)
+  end
+
+  @tag :extended
+  test "nothing is lost under requests beside a holtd, forward and back" do
+    cookie = Base.encode16(:crypto.strong_rand_bytes(12))
+    deploy_and_roll_back([cookie: String.to_atom(cookie)], &[start_daemon(&1, &2, cookie)])
+  end
+
+  # It has to find the new nodes by itself.
+  defp start_daemon([node | _], instances, cookie) do
+    file = Path.join(System.tmp_dir!(), "holt-deploy-#{System.pid()}")
+    File.write!(file, cookie)
+    on_exit(fn -> File.rm(file) end)
+
+    arguments =
+      ~w(--sname --name holtd_#{node} --listen 127.0.0.1 --peer #{node}) ++
+        ["--cookie-file", file | Enum.flat_map(instances, &["--instance", &1])]
+
+    :holt_test_daemon.node_of(:holt_test_daemon.start(Enum.map(arguments, &to_charlist/1), %{}))
+  end
+
+  defp await_members(nodes, daemons, instances) do
+    for node <- nodes, instance <- instances do
+      members = fn -> Keyword.values(Test.call(node, :holt_nif, :members, [instance])) end
+      Lab.await(fn -> with [] <- (nodes ++ daemons) -- members.(), do: true end)
+    end
+  end
+
+  defp deploy_and_roll_back(options, start_daemons) do
     {children, instances} = Enum.unzip(tree())
     {children, instances} = {children ++ [Lab.Deploy.singleton(1)], [:holt_default | instances]}
-    cluster = Lab.cluster(3, children: children, args: @old)
+    cluster = Lab.cluster(3, [children: children, args: @old] ++ options)
     [front | _] = nodes = Lab.ready(cluster.nodes, instances)
+    daemons = start_daemons.(nodes, instances)
     for node <- nodes, do: assert_release(node, @old)
     targets = for {kind, count} <- @called, key <- 1..count, do: {kind, key}
     workers = populate(front, targets)
@@ -31,6 +62,7 @@ defmodule Holt.PreviousReleaseTest do
       client = Lab.client(caller, targets, {Lab.Deploy, :add, []})
       new = Test.add_node(cluster, args: args)
       assert_release(new, args)
+      await_members(nodes ++ [new], daemons, instances)
       Lab.ready(nodes ++ [new], instances)
       Lab.await(fn -> Test.call(new, :holt_cluster, :is_ready, [[members: 4]]) end)
 
