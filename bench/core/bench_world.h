@@ -81,6 +81,7 @@ struct bench_end {
   double apply_ns; /* Opening and closing included. */
   double busy_ns;  /* All of its calls. */
   size_t calls;    /* So many. */
+  double least_ns; /* The shortest of them. */
   double poll_worst_ns;
 };
 
@@ -221,6 +222,9 @@ bench_end_call(struct bench_world *world, size_t at, enum bench_call call,
 {
   const double ns = bench_clock_ns() - start;
   bench_called(world->calls, call, ns);
+  if (world->ends[at].calls == 0 || ns < world->ends[at].least_ns) {
+    world->ends[at].least_ns = ns;
+  }
   world->ends[at].busy_ns += ns;
   world->ends[at].calls++;
   return ns;

@@ -44,27 +44,29 @@ must_be(bool good, const char *what)
   }
 }
 
-/* The least of many tries. */
+/* The shortest time between two readings.  An average would include the
+ * interruptions, which the quickest passes do not have. */
 static double
 clock_ns(void)
 {
   double least_ns = 1e9;
-  for (size_t i = 0; i < 20; i++) {
+  for (size_t i = 0; i < 20000; i++) {
     const double start = bench_clock_ns();
-    for (size_t j = 1; j < 1000; j++) {
-      (void)bench_clock_ns();
-    }
-    const double ns = (bench_clock_ns() - start) / 1000;
+    const double ns = bench_clock_ns() - start;
     least_ns = ns < least_ns ? ns : least_ns;
   }
   return least_ns;
 }
 
+/* The machine may have become faster since the calibration, but a reading
+ * never takes longer than the shortest call, which includes one. */
 static double
 busy_us(const struct bench_world *world, size_t at)
 {
   const struct bench_end *const end = &world->ends[at];
-  return (end->busy_ns - (double)end->calls * reading_ns) / 1e3;
+  const double each_ns =
+    end->least_ns < reading_ns ? end->least_ns : reading_ns;
+  return (end->busy_ns - (double)end->calls * each_ns) / 1e3;
 }
 
 static void
