@@ -33,15 +33,21 @@ section(Setup, Rounds) ->
     bench_rows:title("application", "20 entity types, 10 singletons, 3 registries, 2 supervisors"),
     Drivers = bench_drivers:list(),
     _ = [saves_row(Setup, Driver, Rounds) || Driver <- Drivers],
-    Measure = fun(Size) -> lifecycle(Setup, lists:last(Drivers), Size) end,
-    Measured = bench_rows:rounds(min(Rounds, ?ROUNDS_MAX), [large, small], Measure),
-    Row = fun(What, Key) ->
-        Beside = [{small, "one type, one singleton"}],
-        bench_rows:row(What, time, large, Beside, #{small => 3}, bench_rows:part(Key, Measured))
+    Previous = bench_nodes:previous(Setup),
+    Measure = fun
+        (previous) -> lifecycle(hd(Previous), lists:last(Drivers), large);
+        (Size) -> lifecycle(Setup, lists:last(Drivers), Size)
     end,
-    Row("an eighth node starts, until it is ready", ready),
-    Row("... CPU time of all nodes for that join", join),
-    Row("idle CPU time per node and second", idle).
+    Beside = [{small, "one type, one singleton"} | [{previous, "previous build"} || _ <- Previous]],
+    Contenders = [large | [Other || {Other, _} <- Beside]],
+    Measured = bench_rows:rounds(min(Rounds, ?ROUNDS_MAX), Contenders, Measure),
+    Row = fun(What, Key, Goals) ->
+        bench_rows:row(What, time, large, Beside, Goals, bench_rows:part(Key, Measured))
+    end,
+    Row("an eighth node starts, until it is ready", ready, #{small => 3}),
+    Row("... CPU time of all nodes for that join", join, #{small => 3, previous => 0.8}),
+    Row("... with the 10 s after it", settled, #{previous => 0.8}),
+    Row("idle CPU time per node and second", idle, #{small => 3}).
 
 -spec saves_row(bench_nodes:setup(), bench_drivers:driver(), Rounds :: pos_integer()) -> ok.
 saves_row(Setup, Driver, Rounds) ->
@@ -73,7 +79,12 @@ lifecycle(Setup, Driver, Size) ->
     Idle = (cpu_ns(Cluster) - CpuSettled) / ?NODES / (?IDLE_MS / 1000),
     lists:foreach(fun bench_nodes:kill/1, Cluster),
     ok = holt_ct_postgres:stop(Db),
-    #{ready => Ready, join => CpuJoined - CpuBefore, idle => Idle}.
+    #{
+        ready => Ready,
+        join => CpuJoined - CpuBefore,
+        settled => CpuSettled - CpuBefore,
+        idle => Idle
+    }.
 
 -spec start(bench_nodes:setup(), bench_drivers:driver(), inet:port_number(), [string()]) ->
     bench_nodes:bench_node().

@@ -24,7 +24,7 @@ section(Setup, Rounds) ->
         bench_rows:row(What, time, Holt, [{Other, Called}], #{Other => Goal}, Measured)
     end,
     with_node(Setup, Db, #{}, fun(Node) ->
-        Row(Node, "a call that changes nothing", read, via, "a via call", 1.6),
+        Row(Node, "a call that changes nothing", read, via, "a via call", 1.5),
         Row(Node, "activation from the map", activate, register, "register_name", 2)
     end),
     _ = [memory_row(Setup, Db, Options) || Options <- bench_rows:if_full([Postgres])],

@@ -30,11 +30,13 @@ section(Setup, AllRounds) ->
     bench_rows:title("scale", io_lib:format("~b nodes with 1,000 names each", [Size])),
     Rounds = min(AllRounds, ?ROUNDS_MAX),
     Peers = bench_peers:beside([pg, syn, group]),
-    Previous = [Setup#{ebin := Ebin} || [_ | _] = Ebin <- [os:getenv("HOLT_PREVIOUS")]],
+    Previous = bench_nodes:previous(Setup),
+    WithoutDefault = Setup#{args => ["-holt", "default", "false"]},
     Beside = Peers ++ [{previous, "previous build"} || Previous =/= []],
     Runs =
         [{few, idle_only(Setup, 1, Rounds)}, {many, idle_only(Setup, ?INSTANCES, Rounds)}] ++
             [{Who, measure(Setup, Who, Size, Rounds)} || Who <- [holt | [W || {W, _} <- Peers]]] ++
+            [{no_default, measure(WithoutDefault, holt, Size, Rounds)}] ++
             [{previous, measure(Other, holt, Size, Rounds)} || Other <- Previous],
     All = [
         maps:from_list([{Who, lists:nth(Round, Run)} || {Who, Run} <- Runs])
@@ -46,6 +48,8 @@ section(Setup, AllRounds) ->
     end,
     Few = {few, "holt, 4 nodes"},
     Row("a node joins, until all have all names", time, join, holt, Beside, #{syn => 0.8, pg => 2}),
+    Both = Peers ++ [{holt, "holt, default instance"}],
+    Row("... with default: false", time, join, no_default, Both, #{syn => 0.9}),
     Goals = #{syn => 0.5, pg => 3},
     Row("a node is killed, until none has its names", time, crash, holt, Beside, Goals),
     Row("idle bytes per peer and second", bytes, sent, holt, [Few | Beside], #{few => 1.2}),

@@ -81,13 +81,13 @@ named(Setup, Rounds) ->
     Row("start_child, 8 callers", start),
     Row("failover of a third after a kill", failover).
 
-%% @doc Compares unnamed children with the build of holt whose ebin directory is `HOLT_PREVIOUS'.
+%% @doc Compares children with the build of holt whose ebin directory is `HOLT_PREVIOUS'.
 -spec previous(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 previous(Setup, Rounds) ->
     Ebin = os:getenv("HOLT_PREVIOUS", ""),
     filelib:is_regular(filename:join(Ebin, "holt.app")) orelse
         error({"HOLT_PREVIOUS must be the ebin directory of a build of holt", Ebin}),
-    bench_rows:title("previous", "unnamed children, beside another build of holt"),
+    bench_rows:title("previous", "children, beside another build of holt"),
     Setups = #{holt => Setup, previous => Setup#{ebin := Ebin}},
     All = [paired(Setups, Round) || Round <- lists:seq(1, Rounds)],
     Row = fun(What, Key) ->
@@ -97,26 +97,40 @@ previous(Setup, Rounds) ->
     Row("start_child, one node", one),
     Row("start_child, three nodes, 8 callers", three),
     Row("start_child, three nodes, 64 callers", start),
-    Row("failover of a third of 30k after a kill", failover).
+    Row("failover of a third of 30k after a kill", failover),
+    named_row(Setups, Rounds).
+
+-spec named_row(#{holt | previous => bench_nodes:setup()}, Rounds :: pos_integer()) -> ok.
+named_row(Setups, Rounds) ->
+    Measure = fun() ->
+        Trios = open_builds(Setups, ["a", "b", "c"]),
+        ok = settle(),
+        Times = sliced(Trios, {named, holt}, ?CALLERS, ?STARTS),
+        lists:foreach(fun bench_nodes:stop/1, lists:append(maps:values(Trios))),
+        Times
+    end,
+    All = [Measure() || _ <- lists:seq(1, Rounds)],
+    What = "start_child with a via name, three nodes",
+    bench_rows:row(What, time, holt, [{previous, "previous build"}], #{previous => 0.9}, All).
+
+-spec open_builds(#{Build => bench_nodes:setup()}, [string()]) -> #{Build => Nodes} when
+    Nodes :: [bench_nodes:bench_node()].
+open_builds(Setups, Letters) ->
+    Open = fun(Build, Setup) ->
+        opened(Setup, [Letter ++ atom_to_list(Build) || Letter <- Letters], [holt])
+    end,
+    maps:map(Open, Setups).
 
 %% Both builds run at once and take turns in short slices, so a change in the machine's speed
 %% affects them alike.
 paired(Setups, Round) ->
-    Open = fun(Letters) ->
-        maps:map(
-            fun(Build, Setup) ->
-                opened(Setup, [Letter ++ atom_to_list(Build) || Letter <- Letters], [holt])
-            end,
-            Setups
-        )
-    end,
-    Alone = Open(["d"]),
-    Trios = Open(["a", "b", "c"]),
+    Alone = open_builds(Setups, ["d"]),
+    Trios = open_builds(Setups, ["a", "b", "c"]),
     ok = settle(),
     Times = #{
-        one => sliced(Alone, ?CALLERS, ?SLICED),
-        three => sliced(Trios, ?CALLERS, ?SLICED div 4),
-        start => sliced(Trios, ?MANY_CALLERS, ?SLICED * 3 div 4),
+        one => sliced(Alone, holt, ?CALLERS, ?SLICED),
+        three => sliced(Trios, holt, ?CALLERS, ?SLICED div 4),
+        start => sliced(Trios, holt, ?MANY_CALLERS, ?SLICED * 3 div 4),
         failover => maps:from_list([
             {Build, kill(map_get(Build, Trios), holt, ?SLICED)}
          || Build <- element(Round rem 2 + 1, {[holt, previous], [previous, holt]})
@@ -125,10 +139,10 @@ paired(Setups, Round) ->
     lists:foreach(fun bench_nodes:stop/1, lists:append(maps:values(Alone) ++ maps:values(Trios))),
     maps:map(fun(Build, _) -> maps:map(fun(_, Of) -> map_get(Build, Of) end, Times) end, Setups).
 
-sliced(Clusters, Callers, Count) ->
+sliced(Clusters, Contender, Callers, Count) ->
     Slices = bench_rows:rounds(?SLICES, maps:keys(Clusters), fun(Build) ->
         [A | _] = map_get(Build, Clusters),
-        bench_nodes:call(A, ?MODULE, start, [holt, Callers, Count div ?SLICES])
+        bench_nodes:call(A, ?MODULE, start, [Contender, Callers, Count div ?SLICES])
     end),
     maps:map(fun(Build, _) -> bench_rows:median([map_get(Build, S) || S <- Slices]) end, Clusters).
 

@@ -3,7 +3,7 @@
 %% output by a conductor that is no node itself.
 -module(bench_nodes).
 
--export([setup/2, start/4, with/4, connect/1, disconnect/2]).
+-export([setup/2, previous/1, start/4, with/4, connect/1, disconnect/2]).
 -export([call/4, call/5, kill/1, terminate/1, stop/1, name/1, os_pid/1]).
 
 -export_type([setup/0, bench_node/0]).
@@ -19,7 +19,12 @@
 
 -opaque bench_node() :: #node{}.
 -type setup() :: #{
-    work := string(), ebin := string(), unique := string(), epmd := inet:port_number()
+    work := string(),
+    ebin := string(),
+    unique := string(),
+    epmd := inet:port_number(),
+    %% For the command line of each node.
+    args => [string()]
 }.
 
 %% @doc Work is the folder of the compiled benchmarks.  Which processes are started is
@@ -28,6 +33,11 @@
 setup(Work, Ebin) ->
     Unique = string:lowercase(integer_to_list(rand:uniform(1 bsl 40), 36)),
     #{work => Work, ebin => Ebin, unique => Unique, epmd => start_epmd(Work, 5)}.
+
+%% @doc Returns the setup for the build in `HOLT_PREVIOUS', if that is set.
+-spec previous(setup()) -> [setup()].
+previous(Setup) ->
+    [Setup#{ebin := Ebin} || [_ | _] = Ebin <- [os:getenv("HOLT_PREVIOUS")]].
 
 %% @doc What the function does with connected nodes of these letters, that have holt and those
 %% of the others that can be run here; nothing, when there are none.
@@ -61,6 +71,7 @@ start(Setup, Letter, Contenders, More) ->
         env => [{"ERL_EPMD_PORT", integer_to_list(Epmd)}],
         args =>
             ["-pa", Ebin, Work | bench_peers:paths()] ++
+            maps:get(args, Setup, []) ++
             ["-setcookie", Unique, "-start_epmd", "false"] ++
             ["-kernel", "inet_dist_use_interface", "{127,0,0,1}"] ++
             ["-kernel", "prevent_overlapping_partitions", "false"] ++
