@@ -33,13 +33,22 @@
 note_changes(Before, #request{alarm = next}, #machine{held = Held} = Machine) ->
     IsSame = fun(Key, _) -> holt_entity_schedule:time(Key, Before) =:= time(Key, Machine) end,
     keep(maps:filter(IsSame, Held), Machine);
-note_changes(_Before, #request{alarm = Key, began_ms = Began}, Machine) ->
+note_changes(Before, #request{alarm = Key, began_ms = Began} = Request, Machine) ->
     #machine{held = Held, counter = Number} = Machine,
     Kept = maps:filter(fun(Other, _) -> not is_to_come(Other, Machine) end, Held),
-    case holt_entity_effects:alarm_in(Machine) =:= 0 andalso not is_to_come(Key, Machine) of
+    WasToCome = is_to_come(Key, Machine) orelse has_become_due(Before, Request, Machine),
+    case holt_entity_effects:alarm_in(Machine) =:= 0 andalso not WasToCome of
         true -> remind(Key, allow_rest(Began, Machine#machine{held = Kept#{Key => Number}}));
         false -> keep(Kept, Machine)
     end.
+
+%% The time that a handler has set may pass before its continuation changes another alarm or a task.
+-spec has_become_due(Before :: holt_entity_row:row(), #request{}, #machine{}) -> boolean().
+has_become_due(Before, #request{operation = {continue, _}, alarm = Key}, Machine) ->
+    At = holt_entity_schedule:time(Key, Before),
+    At =/= none andalso At =:= time(Key, Machine) andalso not is_map_key(Key, Machine#machine.held);
+has_become_due(_Before, _Handler, _Machine) ->
+    false.
 
 -spec keep(Held :: #{key() => non_neg_integer()}, #machine{}) -> #machine{}.
 keep(Held, Machine) when map_size(Held) =:= 0 -> Machine#machine{held = Held, rest = none};
