@@ -1,6 +1,6 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc How {@link holt_entity_machine} retries or discards one of its stored casts, alarms or tasks.
+%% @doc How {@link holt_entity_machine} retries or discards a stored cast, an alarm or a task.
 %%
 %% Neither runs a callback first, so both work on an entity whose state cannot be restored.  The
 %% reply is `done', or `not_found' if the cast or that alarm has left the row.

@@ -251,11 +251,11 @@ has_state(#{state := Value} = Row, #state{changed_ms = Ms} = State) ->
 %% A blank row, and one with casts, is due at some time.  `none' is later than any.
 latest_due(#{outbox := Outbox}, Entity) ->
     #{expire_ms := Ms} = holt_sim:setting(config),
-    #state{changed_ms = ChangedMs} = State = stored(Entity),
+    #state{changed_ms = ChangedMs, tasks = Tasks} = State = stored(Entity),
     Alarm = first_alarm(maps:to_list(times(State)), Entity),
     case ChangedMs =/= none andalso holt_entity_outbox:is_empty(Outbox) of
         false -> min(Alarm, 1 bsl 62);
-        true when Alarm =:= none, Ms =/= infinity, map_size(State#state.tasks) =:= 0 -> ChangedMs + Ms;
+        true when Alarm =:= none, Ms =/= infinity, map_size(Tasks) =:= 0 -> ChangedMs + Ms;
         true -> Alarm
     end.
 
