@@ -41,6 +41,7 @@ cases() ->
         tasks_have_places_of_their_own,
         outcome_follows_the_casts_of_its_task,
         outcome_outlasts_a_handler_that_takes_it,
+        outcome_outlasts_a_new_version,
         migration_keeps_tasks,
         bad_task_stores_nothing,
         stored_row_keeps_its_format
@@ -261,6 +262,16 @@ outcome_outlasts_a_handler_that_takes_it(_Config) ->
     end),
     await_equal([{t, {ok, done}}], fun() -> outcomes(a) end).
 
+outcome_outlasts_a_new_version(_Config) ->
+    ok = persistent_term:put(?MODULE, 1),
+    start(#{version => fun ?MODULE:version/0}),
+    ok = act(a, ?ONCE),
+    {Worker, a, _} = received(started),
+    _ = tasks(a),
+    ok = persistent_term:put(?MODULE, 2),
+    finish(Worker, a),
+    ?assertEqual({#{2 => 1}, []}, {holt_entity:versions(?E), starts()}).
+
 migration_keeps_tasks(_Config) ->
     start(#{poll_ms => ?HOUR}),
     RequestId = leave_task(a),
@@ -381,6 +392,7 @@ act(Id, Actions) -> call(Id, fun(_From, State) -> {reply, ok, State, Actions} en
 ask(Id, Fun) -> call(Id, fun(_From, State) -> {reply, Fun(), State} end).
 tasks(Id) -> ask(Id, fun holt_entity:tasks/0).
 stuck(Name) -> hd([Its || #{message := {task, Of}} = Its <- holt_entity:stuck(?E), Of =:= Name]).
+version() -> persistent_term:get(?MODULE).
 metric(Name) -> holt_entity_metrics:get(holt_entity_config:find(?E), Name).
 await_exit(Pid) -> wait_until(fun() -> not is_process_alive(Pid) end).
 in_store(Call, Arguments) -> holt_entity_store:call(holt_ct_writer:store(), Call, Arguments).
