@@ -114,7 +114,7 @@ defmodule Holt.StoreTableTest do
 
     # The text also depends on the number of searches, and a poll can lack one of the type's two.
     report = fn sql, parameters, run ->
-      if match?([_now, 1, ^kind, _, _, 2, ^kind, _, _, _page], parameters) do
+      if match?([_now, 1, ^kind, _, _, 2, ^kind, _, _, _page, _signatures], parameters) do
         [_, bits] = Regex.run(~r"/\* size (\d+) \*/$", sql)
         send(test, {:poll, sql, String.to_integer(bits)})
       end
