@@ -156,7 +156,9 @@ await_done(Tasks) ->
     end.
 
 memory() ->
-    lists:foreach(fun erlang:garbage_collect/1, processes()),
+    Asked = [erlang:garbage_collect(Pid, [{async, Pid}]) || Pid <- processes() -- [self()]],
+    _ = [receive {garbage_collect, _Pid, _IsAlive} -> ok end || async <- Asked],
+    true = erlang:garbage_collect(),
     erlang:memory(total).
 
 start_waiting(Id) ->
