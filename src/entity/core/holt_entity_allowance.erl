@@ -40,6 +40,8 @@ left_ms({Ms, EachMs}, #machine{now = #now{ms = Now}} = Machine) ->
 left_ms(Ms, _Machine) ->
     Ms.
 
+%% A call that waits for the store is ahead of the stop, and may yet defer its reply.
 -spec starts(#machine{}) -> [Ms :: integer()].
-starts(#machine{deferred = Deferred}) ->
-    [Began || {#request{began_ms = Began}, _Deadline} <- maps:values(Deferred)].
+starts(#machine{deferred = Deferred, agenda = Agenda, now = #now{ms = Now}}) ->
+    [Now || #request{operation = {call, _}} <- Agenda] ++
+        [Began || {#request{began_ms = Began}, _Deadline} <- maps:values(Deferred)].

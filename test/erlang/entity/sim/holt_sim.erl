@@ -103,6 +103,7 @@ draw_settings() ->
         idle_ms => one_of([1, 50, 2000, 120000]),
         expire_ms => one_of([infinity, infinity, infinity, 100, 3000]),
         max_active => infinity,
+        handoff_ms => 5000,
         state_bytes_max => Bytes,
         row_bytes_max => one_of([16000000, 16000000, 16000000, 16000000, max(Bytes, 2500)]),
         store_queue_max => one_of([2, 50000, 50000]),
@@ -340,13 +341,14 @@ focus(senders, Settings) ->
     };
 %% Passivations that meet deferred replies.
 focus(parting, Settings) ->
+    LoadMs = one_of([300, 300, 8000]),
     Settings#{
         load := [call, retry],
         acts := between(3, 8),
         depth := 0,
         defers := 80,
-        load_ms := 300,
-        faults_ms := 400,
+        load_ms := LoadMs,
+        faults_ms := LoadMs + 100,
         faults := [passivation]
     };
 %% More calls than a slow store or a slow handler can serve.
@@ -518,7 +520,8 @@ inject(freeze, Node) ->
 inject(clock, Node) ->
     put({skew, Node}, one_of([-1, 1]) * one_of([300, 8000, 90000]));
 inject(passivation, Node) ->
-    holt_sim_entity:shut_down(Node, [{stop, shutdown}, {part, 50}, {move, 5000}, make_way]),
+    Parts = [{part, Allowance} || Allowance <- [50, early, early, {0, 100}, {50, 5000}]],
+    holt_sim_entity:shut_down(Node, [{stop, shutdown}, {move, 5000}, make_way | Parts]),
     %% Calls of some nodes and entities seem to wait for their casts.
     Senders =
         [{node, holt_sim_client:node_name(Other)} || Other <- nodes(), chance(40)] ++
@@ -540,7 +543,7 @@ inject(_OfEachMessage, _Node) ->
 %% to an heir.
 leave(stop, Node) ->
     put(leaving, Node),
-    holt_sim_entity:shut_down(Node, [{part, 5000}]),
+    holt_sim_entity:shut_down(Node, [{part, early}, {part, {0, 5000}}, {part, {5000, 5000}}]),
     setting(store) =:= map orelse holt_sim_store:abandon(Node),
     IsIdle = holt_sim_entity:on(Node) =:= [] andalso holt_sim_client:open_requests(Node) =:= 0,
     case IsIdle andalso holt_sim_map:has_heir(Node) of

@@ -7,8 +7,8 @@
 %% holt_sim_alarms about late alarms, holt_sim_schedule about their order, holt_sim_places about
 %% `concurrency', holt_sim_erasure about discarded casts, holt_sim_pauses about the pauses after
 %% failures, holt_sim_wakes about the poller, holt_sim_signatures about stale reads,
-%% holt_sim_steps about long jobs, holt_sim_tasks about tasks, and holt_sim_jobs about the writer's
-%% repeats.
+%% holt_sim_steps about long jobs, holt_sim_tasks about tasks, holt_sim_allowance about the waits of
+%% a stopping node, and holt_sim_jobs about the writer's repeats.
 -module(holt_sim_check).
 
 -export([begins/2, runs/3, ran/2, stepped/3, rests/1, unfinished/0, is_full/0]).
@@ -64,10 +64,13 @@ stepped(Copy, Event, Effects) ->
     lists:foreach(fun(Effect) -> effect(Effect, Copy) end, Effects).
 
 event(Event, Copy) ->
-    [Rules:event(Event, Copy) || Rules <- ?RULES].
+    holt_sim_allowance:event(Event, Copy),
+    Plain = holt_sim_allowance:least(Event, Copy),
+    [Rules:event(Plain, Copy) || Rules <- ?RULES].
 
 effect(Effect, Copy) ->
     note_full_row(Effect),
+    holt_sim_allowance:effect(Effect, Copy),
     [Rules:effect(Effect, Copy) || Rules <- ?RULES].
 
 note_full_row({emit, {failed, {backlog_too_large, _, _}}}) ->
@@ -90,6 +93,7 @@ concluded(#result{id = Id} = Result, Copy, Effects) ->
             holt_sim_turns:accepted(Result, Copy),
             holt_sim_steps:accepted(Result, Copy),
             holt_sim_waiting:accepted(Result, Copy),
+            holt_sim_allowance:accepted(Result, Copy),
             holt_sim_stops:accepted(Result, Copy),
             holt_sim_overload:accepted(Result, Copy, Effects),
             holt_sim_replies:accepted(Result, Copy, Effects),
@@ -110,6 +114,7 @@ rests(Copy) ->
     holt_sim_schedule:rests(Copy),
     holt_sim_pauses:rests(Copy),
     holt_sim_places:rests(Copy),
+    holt_sim_allowance:rests(Copy),
     holt_sim_stops:rests(Copy),
     holt_sim_tasks:rests(Copy),
     holt_sim_replies:rests(Copy).

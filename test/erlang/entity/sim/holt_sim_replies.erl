@@ -124,6 +124,7 @@ says({error, {outcome_unknown, Why}}, #request{operation = {call, {Id, _}}} = Re
     Why =:= timeout; Why =:= stopped
 ->
     ?ENSURE(Why =:= stopped orelse holt_sim:now() >= Request#request.deadline, {given_up, Id}),
+    Why =:= stopped andalso holt_sim_allowance:cut_off(Id, Copy),
     Why =:= stopped andalso put({given_up_ms, Copy}, holt_sim:now()),
     put({deferred, Copy}, maps:remove(Id, deferred(Copy)));
 says({error, _}, _Request, _Copy) ->

@@ -117,6 +117,6 @@ rests(Copy) ->
             IsArmed = holt_sim_turns:is_armed(fetch({kept_ms, Copy}, 0), Copy),
             ?ENSURE(IsArmed orelse not IsIdle, {passivated_late, Copy});
         Ms ->
-            IsArmed = holt_sim_turns:is_armed(Ms, Copy),
+            IsArmed = holt_sim_turns:is_armed(max(Ms, holt_sim_allowance:latest_ms(Copy)), Copy),
             ?ENSURE(IsArmed andalso owes_work(Copy), {not_stopped, Copy})
     end.
