@@ -3,9 +3,11 @@
 %% @doc Passes the undelivered casts of a stopping node to another one.
 -module(holt_recast).
 
--export([pass_on/2]).
+-export([pass_on/1, pass_to/2, queue/2, log_unknown/1]).
 
 -export_type([queue/0, queues/0]).
+
+-include("core/holt_outbox.hrl").
 
 %% A cast keeps its position, from which its request id is made.
 -type cast() :: {Message :: term(), holt_cast_ticket:position() | none}.
@@ -16,21 +18,68 @@
 %% keep their order.
 -define(CHUNK_BYTES, (1 bsl 20)).
 -define(CHUNK_MS, 10000).
+%% What a queue counts for in a chunk, beyond its casts.
+-define(QUEUE_BYTES, 8192).
 %% All instances together wait so long for a paused node, if no other can take their casts.
 -define(PAUSED_MS, 8000).
 
 %% @doc Returns when other nodes have the casts.  Those that no node takes are logged as dropped.
-%% A queue goes to its heir if it has one, behind the earlier casts of the same `Sender'.
--spec pass_on([{Heir :: node() | none, queue()}], Sender :: pid()) -> ok.
-pass_on(Queues, Sender) ->
-    Route = fun({Heir, {{Kind, Address}, _, _}}) -> {Heir, Kind:instance(Address)} end,
-    Groups = maps:groups_from_list(Route, fun({_Heir, Queue}) -> Queue end, Queues),
+%% The oldest queue goes first.  A diverted one goes to its heir, behind its earlier casts.
+-spec pass_on([{holt_target:target(), holt_cast_diversion:queue()}]) -> ok.
+pass_on(Queues) ->
+    Stopped = lists:map(fun stop/1, Queues),
+    ok = log_unknown([queue(Target, Casts) || {Target, _, {_, [_ | _] = Casts}} <- Stopped]),
+    Unsent = lists:keysort(1, [
+        {Number, Route, queue(Target, Casts)}
+     || {Target, Route, {[#cast{number = Number} | _] = Casts, _}} <- Stopped
+    ]),
+    Way = fun({_, Route, {{Kind, Address}, _, _}}) -> {Route, Kind:instance(Address)} end,
+    Groups = maps:groups_from_list(Way, fun({_, _, Queue}) -> Queue end, Unsent),
     %% A peer that does not answer would otherwise cost its time for each instance.
     Tasks = [
         spawn_monitor(fun() -> pass_on(Own, candidates(Heir, Instance), Sender) end)
-     || {{Heir, Instance}, Own} <- maps:to_list(Groups)
+     || {{{Heir, Sender}, Instance}, Own} <- maps:to_list(Groups)
     ],
     lists:foreach(fun await/1, Tasks).
+
+-spec stop({holt_target:target(), holt_cast_diversion:queue()}) ->
+    {holt_target:target(), {pid() | none, pid()}, {Unsent :: [#cast{}], Unknown :: [#cast{}]}}.
+stop({Target, {_, Diversion} = Queue}) ->
+    {Heir, _} = Route = linked_route(holt_cast_diversion:route(Diversion)),
+    {Target, Route, holt_cast_diversion:stop(Heir =/= none, Queue)}.
+
+-spec linked_route(holt_cast_diversion:route() | none) -> {Heir :: pid() | none, Sender :: pid()}.
+linked_route(none) ->
+    {none, self()};
+linked_route({Heir, _Sender} = Route) ->
+    case holt_remote:is_linked(node(Heir)) of
+        true -> Route;
+        false -> linked_route(none)
+    end.
+
+%% @doc Returns when an heir has the casts, or has gone.  There is no timeout, since a request that
+%% was given up could still arrive, after later casts.
+-spec pass_to(holt_cast_diversion:route(), queues()) -> ok.
+pass_to(_Route, []) ->
+    ok;
+pass_to({Heir, Sender} = Route, Queues) ->
+    {Chunk, Rest} = chunk(Queues, ?CHUNK_BYTES, []),
+    try gen_server:call(Heir, {inherit, Chunk, Sender}, infinity) of
+        ok -> pass_to(Route, Rest)
+    catch
+        exit:{Reason, _CallWithCasts} -> drop(Queues, {outcome_unknown, Reason})
+    end.
+
+%% @doc Returns casts in the form in which they travel.
+-spec queue(holt_target:target(), [#cast{}, ...]) -> queue().
+queue(Target, Casts) ->
+    Pairs = [{Message, Position} || #cast{message = Message, position = Position} <- Casts],
+    {Target, ?QUEUE_BYTES + holt_cast_queue:bytes(Casts), Pairs}.
+
+%% @doc Logs casts that have gone to an heir, which can no longer say what became of them.
+-spec log_unknown(queues()) -> ok.
+log_unknown(Queues) ->
+    drop(Queues, {outcome_unknown, nodedown}).
 
 -spec await({pid(), reference()}) -> ok.
 await({_Pid, Monitor}) ->
@@ -38,12 +87,9 @@ await({_Pid, Monitor}) ->
         {'DOWN', Monitor, process, _, _} -> ok
     end.
 
--spec candidates(Heir :: node() | none, Instance :: atom()) -> [node()].
-candidates(Heir, Instance) ->
-    case holt_remote:is_linked(Heir) of
-        true -> [Heir];
-        false -> holt_elsewhere:await_nodes(Instance, holt_deadline:new(?PAUSED_MS))
-    end.
+-spec candidates(Heir :: pid() | none, Instance :: atom()) -> [node()].
+candidates(none, Instance) -> holt_elsewhere:await_nodes(Instance, holt_deadline:new(?PAUSED_MS));
+candidates(Heir, _Instance) -> [node(Heir)].
 
 %% A chunk that fails may have arrived, so it goes to no other node.
 -spec pass_on(queues(), [node()], Sender :: pid()) -> ok.
@@ -69,12 +115,12 @@ chunk(Queues, _Room, Chunk) ->
 
 -spec drop(queues(), Why :: term()) -> ok.
 drop(Queues, Why) ->
-    KindOf = fun({{Kind, _}, _, _}) -> Kind end,
+    InstanceOf = fun({{Kind, To}, _, _}) -> {Kind, Kind:instance(To)} end,
     Count = fun({{_, To}, _, Casts}) ->
         {To, holt_cast_delivery:count_messages([Message || {Message, _} <- Casts])}
     end,
-    Drop = fun(Kind, Counts) -> drop(Kind, Counts, Why) end,
-    maps:foreach(Drop, maps:groups_from_list(KindOf, Count, Queues)).
+    Drop = fun({Kind, _Instance}, Counts) -> drop(Kind, Counts, Why) end,
+    maps:foreach(Drop, maps:groups_from_list(InstanceOf, Count, Queues)).
 
 -spec drop(Kind :: module(), [{Address :: term(), pos_integer()}, ...], Why :: term()) -> ok.
 drop(Kind, Counts, Why) ->

@@ -6,14 +6,16 @@ defmodule Holt.NodeStopTest do
   alias Lab.{Journal, Stopping}
   alias Lab.Stopping.{Brake, First, Second, Third}
 
+  @previous :holt_ct_release.previous()
+
   @moduletag timeout: 180_000
 
   setup do
-    [a, b] = Test.start_cluster(2, env: [holt: [default: false]]).nodes
+    %{nodes: [a, b]} = cluster = Test.start_cluster(2, env: [holt: [default: false]])
     book = Lab.book(b)
     for node <- [a, b], do: Lab.set(node, :book, book)
     Lab.record_logs(a, book)
-    %{a: a, b: b, book: book}
+    %{a: a, b: b, book: book, cluster: cluster}
   end
 
   test "types leave while an earlier one waits, and return if the peer goes", context do
@@ -107,8 +109,7 @@ defmodule Holt.NodeStopTest do
     stop(a)
 
     for count <- [5, 10] do
-      queues = [{{Journal, 1}, count}]
-      Lab.await(fn -> Test.call(b, :holt_outbox, :longest, [:holt_target_entity, 1]) == queues end)
+      await_queued(b, count)
       go(sender)
     end
 
@@ -116,6 +117,59 @@ defmodule Holt.NodeStopTest do
     Lab.await(fn -> Test.call(a, Lab.Delivery, :is_asleep, [sender]) end)
     :ok = Test.call(b, :sys, :resume, [entity])
     assert answer(book, Journal, 1) == Enum.to_list(1..10)
+  end
+
+  for release <- [:current, :previous] do
+    @args if release == :previous, do: :holt_ct_release.args(@previous), else: []
+    @missing release == :previous && :holt_ct_release.missing(@previous)
+
+    @tag extended: true, skip: @missing
+    test "casts that a #{release} heir returns go before the later ones", context do
+      %{a: a, book: book} = context
+      {heir, entity, sender} = divert_five(context, @args)
+      :ok = Test.call(a, :sys, :suspend, [:holt_cast_forwarder])
+      go(sender)
+      held(book, {:cast, 10})
+      stop_outbox(heir)
+      :ok = Test.call(a, :sys, :resume, [:holt_cast_forwarder])
+      assert read_journal(context, entity, sender) == Enum.to_list(1..10)
+      assert Lab.logs(book, "gave up") == []
+    end
+  end
+
+  @tag :extended
+  test "later casts follow those that an heir has passed on", %{a: a, b: b} = context do
+    {heir, entity, sender} = divert_five(context, [])
+    :ok = Test.call(b, Lab.Boot, :start, [[{Journal, distribution: :local}]])
+    # An heir prefers a node that is not stopping.
+    stop(a)
+    held(context.book, :brake)
+    stop_outbox(heir)
+    go(sender)
+    await_queued(b, 10)
+    assert read_journal(context, entity, sender) == Enum.to_list(1..10)
+  end
+
+  @tag :extended
+  test "the casts of a killed heir are logged", %{a: a, book: book} = context do
+    {heir, _entity, _sender} = divert_five(context, [])
+    Test.kill(heir)
+    Lab.await(fn -> a in Lab.logs(book, "gave up delivering 5 casts") end)
+  end
+
+  @tag :extended
+  test "no request overtakes the casts that an heir is slow to read", %{a: a} = context do
+    {heir, entity, sender} = queue_five(context, [])
+    :ok = Test.call(heir, Stopping, :hold_next_inherit, [])
+    Test.call(a, :erlang, :send, [:holt_cast_forwarder, :round])
+    outbox = held(context.book, :inherit)
+    :ok = Test.call(a, :sys, :resume, [entity])
+    for _ <- 1..2, do: go(sender)
+    # This outlasts the time that a stopping outbox gives its requests.
+    Process.sleep(12_000)
+    go(outbox)
+    assert answer(context.book, Journal, 1) == Enum.to_list(1..10)
+    assert Lab.logs(context.book, "gave up") == []
   end
 
   test "singletons release side by side, and the last waits for all", %{a: a, book: book} do
@@ -145,6 +199,42 @@ defmodule Holt.NodeStopTest do
       able = Map.new(nodes, &{&1, :able})
       Lab.await(fn -> Test.call(node, :holt_attributes, :statuses, [supervisor]) == able end)
     end
+  end
+
+  # Five casts of `a` wait for a suspended entity there, and a new node is the only other member.
+  defp queue_five(%{a: a, book: book, cluster: cluster}, args) do
+    heir = Test.add_node(cluster, args: args)
+    Lab.set(heir, :book, book)
+    boot([a, heir], [{Journal, distribution: :local}, Brake], [Journal])
+    [] = Test.call(a, Journal, :call, [1, :list])
+    entity = Test.call(a, Journal, :whereis, [1])
+    :ok = Test.call(a, :sys, :suspend, [entity])
+    sender = Test.call(a, :erlang, :spawn, [Stopping, :write_journal, []])
+    held(book, {:cast, 5})
+    {heir, entity, sender}
+  end
+
+  # The message is the one that a slow stop sends.
+  defp divert_five(%{a: a} = context, args) do
+    {heir, _entity, _sender} = queued = queue_five(context, args)
+    Test.call(a, :erlang, :send, [:holt_cast_forwarder, :round])
+    await_queued(heir, 5)
+    queued
+  end
+
+  defp await_queued(node, count) do
+    longest = fn -> Test.call(node, :holt_outbox, :longest, [:holt_target_entity, 1]) end
+    Lab.await(fn -> longest.() == [{{Journal, 1}, count}] end)
+  end
+
+  defp stop_outbox(node),
+    do: :ok = Test.call(node, Supervisor, :terminate_child, [:holt_sup, :holt_outbox])
+
+  defp read_journal(%{a: a, book: book}, entity, sender) do
+    go(sender)
+    Lab.await(fn -> Test.call(a, Lab.Delivery, :is_asleep, [sender]) end)
+    :ok = Test.call(a, :sys, :resume, [entity])
+    answer(book, Journal, 1)
   end
 
   # The request is also the entity's id.

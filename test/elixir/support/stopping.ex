@@ -75,6 +75,16 @@ defmodule Lab.Stopping do
     call(Lab.Journal, 1, :list)
   end
 
+  @doc "Has the outbox wait for `:go` before it reads the next casts of another node."
+  def hold_next_inherit do
+    hook = fn
+      _, {:in, {_, _, {:inherit, [_ | _], _}}}, _ -> hold(:inherit) && :done
+      state, _event, _ -> state
+    end
+
+    :sys.install(:holt_outbox, {hook, nil})
+  end
+
   @doc "Has the book get what these functions return, in any process."
   def note_returns(functions) do
     :erlang.trace(:all, true, [:call, :arity, {:tracer, spawn(&relay_returns/0)}])
