@@ -6,7 +6,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([event/5, notice/3, failed/3, dropped/4, dropped_in_stop/3, cast_failed/4]).
--export([alarm_failed/5, context_failed/4]).
+-export([alarm_failed/5, task_paused/5, context_failed/4]).
 -export([not_synchronized/2, killed/3, shared_table/1]).
 -export([store_forgotten/2, stored_state_altered/2, version_kept/2]).
 
@@ -147,6 +147,21 @@ task_failed(Name, Id, Task, Why, {Attempt, Of}) ->
                 "holt: entity ~ts: its task ~ts has failed in attempt ~b of ~b: ~ts",
                 [subject(Name, Id), holt_error:show(Task, 10), Attempt, Of, explain(Why)],
                 meta(Name, Id, with_crash_reason(Why))
+            );
+        false ->
+            ok
+    end.
+
+%% The entity's crashes may have used up the rate limit of `states'.
+-spec task_paused(module(), Id :: term(), holt_entity_schedule:key(), term(), map()) -> ok.
+task_paused(Name, Id, Key, Why, #{backoff_ms := Ms}) ->
+    case may_say(Name, Id, callbacks) of
+        true ->
+            ?LOG_ERROR(
+                "holt: entity ~ts keeps failing while ~ts runs, so that task pauses for ~b ms; "
+                "check the handlers of its calls and casts: ~ts",
+                [subject(Name, Id), describe({alarm, Key}), Ms, explain(Why)],
+                meta(Name, Id, #{})
             );
         false ->
             ok
@@ -376,6 +391,8 @@ explain({too_many_alarms, Count, Max}) ->
     ]);
 explain({no_callback, handle_info}) ->
     "a task has ended; define handle_info/2 for its outcome";
+explain(interrupted) ->
+    "it was killed, or could not save";
 explain({bad_task, Task, Problem}) ->
     ["it cannot set the task ", holt_error:show(Task, 10), ": ", task_problem(Problem)];
 explain({undefined_function, _} = Problem) ->
@@ -424,7 +441,7 @@ explain(Other) ->
 -spec task_problem(holt_task_action:problem() | term()) -> unicode:chardata().
 task_problem(bad_name) ->
     "give it a name that is valid as an id";
-task_problem({bad_function, Term}) ->
+task_problem({expected_mfa, Term}) ->
     ["it has ", holt_error:show(Term, 20), "; give a tuple of module, function and arguments"];
 task_problem({undefined_function, {Module, Function, Arity}}) ->
     Format = "~ts does not export ~tw/~w; define that function, and make it public",

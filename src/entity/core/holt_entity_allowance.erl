@@ -7,7 +7,7 @@
 %% `part'.  It still takes the calls that the stop may be waiting for, and each gets its full time.
 -module(holt_entity_allowance).
 
--export([replies_ms/1, left_ms/2, may_hold/2]).
+-export([replies_ms/1, left_ms/2, overtime_ms/1, may_hold/2]).
 
 -export_type([allowance/0]).
 
@@ -33,6 +33,18 @@ may_hold(#request{origin = call, ms = Ms} = Request, #machine{timers = #{leave :
     Ms =/= plain andalso Entities =:= [] andalso map_size(Attempts) =:= 0;
 may_hold(_Request, _Machine) ->
     false.
+
+%% @doc Returns how long a drain still waits, once its time is up, for the calls that it has taken
+%% meanwhile.  The entity ends its tasks then, and so takes no more calls by id.  Those by pid go
+%% on, and must not keep it for ever.
+-spec overtime_ms(#machine{}) -> non_neg_integer().
+overtime_ms(#machine{parting = Reason}) when Reason =/= {shutdown, process_redistribution} ->
+    0;
+overtime_ms(#machine{attempts = Attempts, config = Config} = Machine) when map_size(Attempts) > 0 ->
+    left_ms({0, replies_ms(Config)}, Machine);
+overtime_ms(#machine{deferred = Deferred, config = Config, now = #now{ms = Now}}) ->
+    Starts = [Began || {#request{origin = call, began_ms = Began}, _} <- maps:values(Deferred)],
+    lists:max([0 | [Began + replies_ms(Config) - Now || Began <- Starts]]).
 
 -spec left_ms(allowance(), #machine{}) -> non_neg_integer().
 left_ms({Ms, EachMs}, #machine{now = #now{ms = Now}} = Machine) ->

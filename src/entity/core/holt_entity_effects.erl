@@ -16,6 +16,9 @@
 
 %% The longest time for which a store operation is repeated.
 -define(REPEAT_MS_MAX, 60000).
+%% The exception is the write of a task's outcome, without which the task runs again.  The calls
+%% that wait behind it pile up, so this has a limit too.
+-define(OUTCOME_MS, 600000).
 -define(ALARM_MS_MAX, 86400000).
 %% A handler's `receive' may have taken the message of a timer that is so late.
 -define(LOST_MS, 100).
@@ -110,6 +113,8 @@ send([{From, Reply, _} | Waiters], Machine) -> add({reply, From, Reply}, send(Wa
 
 %% @doc Returns a job without an operation, which is worth trying as long as the request is.
 -spec job(#request{}, #machine{}) -> #job{}.
+job(#request{alarm = {task, _}, class = Class}, #machine{now = #now{ms = Now}}) ->
+    #job{operation = none, class = Class, until = Now + ?OUTCOME_MS};
 job(#request{class = Class} = Request, #machine{now = #now{ms = Now}} = Machine) ->
     Until = until(Request, Now),
     Job = #job{operation = none, class = Class, until = min(Until, Now + ?REPEAT_MS_MAX)},

@@ -12,7 +12,7 @@
 
 -export([new/0, to_binary/1, from_binary/1, has_named/1, named/2, count_max/0]).
 -export([time/2, first/1, earliest/1, indexed/2, next/4, is_due/3, mark/2, paused/1, failures/2]).
--export([set/3, pause/4, pause_ms/3, resume/2, adopt/3]).
+-export([set/3, pause/4, pause/5, pause_ms/3, resume/2, adopt/3]).
 -export([tasks/1, has_tasks/1, taken/1, starts/1, load_tasks/2, set_tasks/2, take/2, give_back/2]).
 -export([without_outcomes/1]).
 
@@ -285,9 +285,14 @@ with_named(Alarms, Schedule) ->
 %% @doc Begins the pause of an alarm whose handler has failed.
 -spec pause(key(), Now :: integer(), {holt_entity_config:config(), Salt :: term()}, row()) ->
     {Failures :: pos_integer(), Ms :: pos_integer(), row()}.
-pause(Key, Now, {#{poll_ms := PollMs, incarnation := Incarnation}, Salt}, Row) ->
+pause(Key, Now, Setting, Row) ->
+    pause(Key, failures(Key, Row), Now, Setting, Row).
+
+%% @doc Begins the pause after a failure that so many others have preceded.
+-spec pause(key(), non_neg_integer(), integer(), {holt_entity_config:config(), term()}, row()) ->
+    {Failures :: pos_integer(), Ms :: pos_integer(), row()}.
+pause(Key, Earlier, Now, {#{poll_ms := PollMs, incarnation := Incarnation}, Salt}, Row) ->
     #{schedule := #schedule{pauses = Pauses}} = Row,
-    Earlier = failures(Key, Row),
     Ms = pause_ms(Earlier, PollMs, Salt),
     {Earlier + 1, Ms, with_pauses(Pauses#{Key => {Now + Ms, Earlier + 1}}, Incarnation, Row)}.
 

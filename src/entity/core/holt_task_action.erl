@@ -18,7 +18,7 @@
 }.
 -type problem() ::
     bad_name
-    | {bad_function | unstorable_argument | bad_option, term()}
+    | {expected_mfa | unstorable_argument | bad_option, term()}
     | {undefined_function, mfa()}.
 
 -define(DEFAULTS, #{
@@ -44,7 +44,7 @@ setting({Module, Function, Arguments} = Call, Options) when
         Term -> {error, {unstorable_argument, Term}}
     end;
 setting(Other, _Options) ->
-    {error, {bad_function, Other}}.
+    {error, {expected_mfa, Other}}.
 
 %% The first of two options with one key wins, as in a keyword list.
 -spec with_options(Options :: term(), setting()) -> {ok, setting()} | {error, problem()}.

@@ -34,6 +34,8 @@ cases() ->
         each_failure_uses_an_attempt,
         restart_uses_no_attempt,
         running_task_keeps_its_entity,
+        waiting_task_makes_way,
+        task_that_crashes_its_entity_is_stuck,
         stop_waits_for_a_task,
         failing_handler_is_repeated_alone,
         killed_handler_does_not_repeat_its_task_for_ever,
@@ -158,6 +160,38 @@ running_task_keeps_its_entity(_Config) ->
     Worker ! fun() -> done end,
     await_exit(Pid),
     await_equal(error, fun() -> holt_entity:peek(?E, a) end).
+
+waiting_task_makes_way(_Config) ->
+    start(#{concurrency => 1}),
+    ok = act(a, ?ONCE),
+    {First, a, _} = received(started),
+    ok = act(b, ?ONCE),
+    Pid = holt_entity:whereis(?E, b),
+    ok = holt_entity_server:make_way(Pid),
+    await_exit(Pid),
+    finish(First, a),
+    {Second, b, _} = received(started),
+    finish(Second, b).
+
+%% Each call of tasks/1 stands in for the poller.
+task_that_crashes_its_entity_is_stuck(_Config) ->
+    start(#{poll_ms => ?HOUR}),
+    ok = act(a, ?ONCE),
+    Crash = fun(Handler) ->
+        {Worker, a, _} = received(started),
+        Pid = holt_entity:whereis(?E, a),
+        Worker ! fun() -> {Handler(Pid), timer:sleep(infinity)} end,
+        await_exit(Pid),
+        tasks(a)
+    end,
+    Cast = fun(_Pid) -> holt_entity:cast(?E, a, fun(_State) -> error(progress) end) end,
+    [Crash(Cast) || _ <- lists:seq(1, 9)],
+    ?assertMatch(#{kind := task, attempts := 9, last_error := {crashed, {progress, _}}}, stuck(t)),
+    ok = holt_entity:retry_cast(?E, map_get(ref, stuck(t))),
+    ?assertEqual(#{t => #{status => waiting, failures => 0}}, Crash(fun(P) -> exit(P, kill) end)),
+    ?assertMatch(#{attempts := 10, last_error := interrupted}, stuck(t)),
+    ok = act(a, {task, t, cancel}),
+    ?assertEqual({#{}, [], []}, {tasks(a), holt_entity:stuck(?E), starts()}).
 
 stop_waits_for_a_task(_Config) ->
     start(#{handoff_ms => ?HOUR}),
@@ -301,7 +335,7 @@ bad_task_stores_nothing(_Config) ->
     {Me, Closure} = {self(), fun() -> ok end},
     Problems = [
         {{task, Me, ?WORK}, bad_name},
-        {{task, t, Closure}, {bad_function, Closure}},
+        {{task, t, Closure}, {expected_mfa, Closure}},
         {{task, t, {?MODULE, work, [1]}}, {undefined_function, {?MODULE, work, 1}}},
         {{task, t, {erlang, abs, [#{to => {Me}}]}}, {unstorable_argument, Me}},
         {{task, t, {erlang, apply, [Closure, []]}}, {unstorable_argument, Closure}},

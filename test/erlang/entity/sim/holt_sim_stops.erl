@@ -36,7 +36,7 @@ event({move, Ms}, Copy) ->
 event({stop, Reason}, Copy) ->
     ask(Reason, 0, Copy);
 event(make_way, Copy) ->
-    owes_work(Copy) orelse ask(?MOVED, 0, Copy);
+    has_deferred(Copy) orelse holt_sim_tasks:has_begun(Copy) orelse ask(?MOVED, 0, Copy);
 event(_Other, _Copy) ->
     ok.
 
@@ -64,6 +64,11 @@ has_deferred(Copy) ->
 effect({emit, {activated, _}}, Copy) ->
     put({is_active, Copy}, true),
     keep(Copy);
+%% Only a drain goes on for its late calls, and for no longer than one of them gets.
+effect({emit, {overtime, Ms}}, Copy) ->
+    #{handoff_ms := FullMs} = holt_sim:setting(config),
+    ?ENSURE(Ms =< FullMs andalso is_reason(?MOVED, Copy), {not_stopped, Copy}),
+    put({part_ms, Copy}, holt_sim:now() + Ms);
 %% The failure may be that of a continuation of `init/1'.
 effect({emit, {failed, _}}, Copy) ->
     erase({is_active, Copy});

@@ -6,12 +6,16 @@
 %% once.  A run ends only when no row has a task left.
 -module(holt_sim_tasks).
 
--export([event/2, effect/2, restores/2, handles/3, written/3, rests/1, is_busy/1, in_row/1]).
+-export([event/2, effect/2, restores/2, handles/3, written/3, rests/1]).
+-export([is_busy/1, has_begun/1, in_row/1]).
 
 -import(holt_sim, [fetch/2, update/3]).
 -import(holt_sim_entity, [node_of/1, unix_ms/1]).
 
 -include("holt_sim.hrl").
+
+%% The write of an outcome outlasts such an outage.
+-define(OUTAGE_MS, 300000).
 
 %% What a copy should know of a task.
 -record(known, {failures = 0, outcome = none, not_before = 0}).
@@ -29,9 +33,12 @@ known(Copy, Id) ->
 runners(Copy) ->
     fetch({runners, Copy}, #{}).
 
-%% An attempt whose write is under way has no runner yet.
 is_busy(Copy) ->
-    map_size(runners(Copy)) > 0 orelse fetch({announced, Copy}, []) =/= [].
+    map_size(runners(Copy)) > 0 orelse has_begun(Copy).
+
+%% An attempt whose write is under way may have no runner yet.
+has_begun(Copy) ->
+    is_running(Copy) orelse fetch({announced, Copy}, []) =/= [].
 
 is_running(Copy) ->
     lists:keymember(run, 1, maps:values(runners(Copy))).
@@ -104,7 +111,9 @@ effect({task, Number, {Step, Name, Task, Source}}, Copy) ->
     ?ENSURE(lists:member(put({task_of, Source}, Id), [undefined, Id]), {shared_request_id, Id}),
     begins(Step, maps:get(Number, runners(Copy), none), Id, Copy),
     put({runners, Copy}, Others#{Number => {Step, Id}});
-effect({store, #job{operation = {save, Data, _Due}}, _}, Copy) ->
+effect({store, #job{operation = {save, Data, _Due}, until = Until} = Job, _}, Copy) ->
+    IsPatient = Until >= holt_sim:now() + ?OUTAGE_MS,
+    [?ENSURE(IsPatient, {outcome_given_up, Copy}) || {request, {outcome, _}} <- [Job#job.author]],
     HasTasks = holt_sim:setting(tasks) > 0 andalso get({is_active, Copy}) =:= true,
     HasTasks andalso saves(in_row(holt_sim_states:row(Data)), Copy);
 effect({reply, {_, Ref}, {error, delayed}}, Copy) ->
