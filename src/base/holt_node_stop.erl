@@ -16,12 +16,16 @@
 %%        each instance flushes its writes, and says goodbye         holt_instance
 %%   3. the holt application stops
 %%        the instances that still run hand over, and pause          holt_app
+%%        the requests of C programs are answered                    holt_relay
 %%        the casts that are left go to another node                 holt_outbox
 %% '''
 %%
 %% The waits of step 2 overlap where the order allows it: see {@link holt_entity_overlap},
 %% {@link holt_singleton_releases} and {@link holt_goodbye}.  After 10 s a stop is <em>slow</em>.
 %% Then {@link holt_slow_stop} logs its cause, and {@link holt_cast_forwarder} passes casts on.
+%%
+%% An Elixir script halts its VM without these steps.  {@link holt_script_exit} then delivers its
+%% casts, and takes the last step.
 -module(holt_node_stop).
 
 -export([phase/0, has_booted/0, is_stopping/0, is_requested/0, began_ms/0, note_request/0]).

@@ -14,6 +14,8 @@
 -export([owner/0, tasks/0, due_at/0, has_unsent/1]).
 %% For the dashboard
 -export([running/1]).
+%% For a node's stop
+-export([works_for_entity/1]).
 
 -export_type([chain/0]).
 
@@ -24,6 +26,8 @@
 -define(TASK_KEY, '$holt_task').
 %% How long unsaved casts wait for the stored ones before them.
 -define(ORDER_MS, 5000).
+%% So many spawns may lie between an entity and a process that works for it.
+-define(SPAWNS_MAX, 3).
 
 -type address() :: holt_entity_outbox:address().
 %% The entities that wait for a call, the nearest first.  In a message each has the time for which
@@ -67,6 +71,23 @@ owner() ->
         {Address, _Source} -> Address;
         undefined -> current()
     end.
+
+%% @doc Returns whether an entity of this node has started a process, by a spawn or as a task.
+-spec works_for_entity(pid()) -> boolean().
+works_for_entity(Pid) ->
+    works_for_entity(Pid, ?SPAWNS_MAX).
+
+-spec works_for_entity(Process :: term(), Spawns :: integer()) -> boolean().
+works_for_entity(Pid, Spawns) when is_pid(Pid), node(Pid) =:= node(), Spawns >= 0 ->
+    case process_info(Pid, [dictionary, parent]) of
+        [{dictionary, Dictionary}, {parent, Parent}] ->
+            Starter = hd([Caller || {'$callers', [Caller | _]} <- Dictionary] ++ [Parent]),
+            lists:keymember(?KEY, 1, Dictionary) orelse works_for_entity(Starter, Spawns - 1);
+        undefined ->
+            false
+    end;
+works_for_entity(_RemoteOrFar, _Spawns) ->
+    false.
 
 %% @doc Begins a callback.
 -spec enter(address(), #run{}, holt_entity_delivery:couriers()) -> ok.

@@ -82,6 +82,44 @@ defmodule Holt.NodeStopTest do
     assert [answer(book, Third, :hold), answer(book, Third, :defer)] == [:ok, :ok]
   end
 
+  test "the last node overlaps terminate/2, and a slow type begins no needless call", context do
+    %{a: a, book: book} = context
+    slow = [handoff_ms: 120_000]
+    boot([a], [Third, {Second, slow}, Brake, {First, slow}], [First, Second, Third])
+    assert Test.call(a, Second, :call, [:slow, :node]) == a
+    relay = {:relay, Second, 1}
+    handler = keep_busy(context, First, relay)
+
+    stop(a)
+    held(book, {Second, :slow})
+    assert Test.call(a, Third, :call, [1, :node, 60_000]) == a
+    Test.call(a, Stopping, :note_returns, [[{:holt_entity_overlap, :holds, 3}]])
+    Test.call(a, :erlang, :spawn, [Stopping, :call, [Second, 2, :hold]])
+    Lab.await(fn -> Enum.count(returns(book, :holds), & &1) > 3 end)
+    assert all_held(book, {Second, 2}) == []
+
+    go(handler)
+    assert answer(book, First, relay) == a
+    # The brake might be waiting for that call.
+    go(held(book, {Second, 2}))
+    assert answer(book, Second, 2) == :ok
+  end
+
+  @tag :extended
+  test "an entity that leaves early serves the task of a stopping handler", context do
+    %{a: a, b: b, book: book} = context
+    boot([a, b], for(type <- [Second, First], do: {type, handoff_ms: 120_000}), [First, Second])
+    assert Test.call(a, Second, :call, [1, :node]) == a
+    keep_busy(context, Second, :defer)
+    relay = {:relay, Second, :defer}
+    handler = keep_busy(context, First, relay)
+
+    stop(a)
+    Lab.await(fn -> {:terminated, Second, 1, :shutdown} in Lab.notes(book) end)
+    go(handler)
+    assert answer(book, First, relay) == a
+  end
+
   @tag :extended
   test "the last node waits once for a stalled cast, and logs its handler", %{a: a, book: book} do
     boot([a], [Brake, Third, Second, First], [First, Second, Third])

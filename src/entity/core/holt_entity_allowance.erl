@@ -7,7 +7,7 @@
 %% `part'.  It still takes the calls that the stop may be waiting for, and each gets its full time.
 -module(holt_entity_allowance).
 
--export([replies_ms/1, left_ms/2, overtime_ms/1, may_hold/2]).
+-export([replies_ms/1, left_ms/2, overtime_ms/1, is_leaving/1, may_hold/2]).
 
 -export_type([allowance/0]).
 
@@ -24,10 +24,15 @@
 replies_ms(#{handoff_ms := Ms}) ->
     max(Ms, ?REPLIES_MS_MIN).
 
-%% @doc Returns whether an entity that leaves early may leave this request to its successor.  A call
-%% from another entity may be holding up that one's stop.  The chain's other entries have expired.
+%% @doc Returns whether the entity leaves early.
+-spec is_leaving(#machine{}) -> boolean().
+is_leaving(#machine{timers = Timers}) ->
+    is_map_key(leave, Timers).
+
+%% @doc Returns whether a stopping node may hold back this request.  A call from another entity may
+%% be holding up that one's stop.  The chain's other entries have expired.
 -spec may_hold(#request{}, #machine{}) -> boolean().
-may_hold(#request{origin = call, ms = Ms} = Request, #machine{timers = #{leave := _}} = Machine) ->
+may_hold(#request{origin = call, ms = Ms} = Request, Machine) ->
     #machine{attempts = Attempts, now = #now{ms = Now}} = Machine,
     Entities = [Entity || {Entity, Until} <- Request#request.chain, Until > Now],
     Ms =/= plain andalso Entities =:= [] andalso map_size(Attempts) =:= 0;

@@ -14,8 +14,14 @@ for type <- [Lab.Stopping.First, Lab.Stopping.Second, Lab.Stopping.Third] do
       {:noreply, id}
     end
 
+    def handle_call({:relay, type, to}, _from, id) do
+      Lab.Stopping.hold({__MODULE__, id})
+      {:reply, Task.await(Task.async(type, :call, [to, :node, 20_000]), :infinity), id}
+    end
+
     def handle_cast(:hold, id), do: Lab.Stopping.hold({__MODULE__, id}) && {:noreply, id}
 
+    def terminate(_reason, :slow), do: Lab.Stopping.hold({__MODULE__, :slow})
     def terminate(reason, id), do: Lab.Stopping.note({:terminated, __MODULE__, id, reason})
   end
 end
