@@ -11,6 +11,8 @@
 -export([look/0]).
 
 -define(SHOWN_MAX, 5).
+-define(ALL, (1 bsl 32)).
+-define(ASK_MS, 1000).
 
 %% @doc Logs the line if it is due.
 -spec look() -> ok.
@@ -37,13 +39,28 @@ look(Ms, DueMs) ->
     case Children =:= [] orelse lists:any(fun erlang:is_process_alive/1, Children) of
         true ->
             ?LOG_WARNING(
-                "holt: this node has been stopping for ~b s, and is waiting for ~ts",
-                [Ms div 1000, Cause],
+                "holt: this node has been stopping for ~b s, and is waiting for ~ts~ts",
+                [Ms div 1000, Cause, queued_casts()],
                 holt_log:meta()
             ),
             holt_node_facts:put(?MODULE, 2 * DueMs);
         false ->
             ok
+    end.
+
+%% SIGKILL may come before the outbox can log its losses.  An outbox that stops does not answer.
+-spec queued_casts() -> unicode:chardata().
+queued_casts() ->
+    Longest = fun(Kind) -> holt_outbox:longest(Kind, ?ALL) end,
+    case holt_parallel:map(Longest, [holt_target_entity], ?ASK_MS) of
+        [{_, [{{Type, Id}, _} | _] = Queues}] ->
+            Count = lists:sum([Casts || {_, Casts} <- Queues]),
+            io_lib:format(
+                ". A kill would lose its queued casts to entities: ~b, the most for ~ts ~ts",
+                [Count, holt_log:instance(Type), holt_error:show(Id, 10)]
+            );
+        _NoneOrNoAnswer ->
+            ""
     end.
 
 -spec cause(IsStopping :: boolean(), Children :: [pid()]) -> unicode:chardata().
@@ -78,8 +95,8 @@ describe(Pid) ->
             ["the children or the peers of instance ", name(Pid)];
         {{holt_singleton_lease, _, _}, _} ->
             All = holt_singleton_sup:all(),
-            Ids = [Id || #{id := Id, lease := Its} <- All, whereis(Its) =:= Pid],
-            ["the child or the store of singleton " | [holt_error:show(Id, 10) || Id <- Ids]];
+            Ids = [holt_error:show(Id, 10) || #{id := Id, lease := L} <- All, whereis(L) =:= Pid],
+            ["the child, the store or the peers of singleton " | Ids];
         {{Module, _, _}, _} ->
             Parents = [[" under ", name(Parent)] || Parent <- info(Pid, parent), is_pid(Parent)],
             ["process ", name(Pid), " (", holt_error:show(Module, 10), ")", Parents]

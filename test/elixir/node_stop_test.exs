@@ -130,6 +130,7 @@ defmodule Holt.NodeStopTest do
     stop(a)
     line = "waiting for the entities of Lab.Stopping.Third (in a callback: :hung)"
     Lab.await(fn -> Lab.logs(book, line) == [a] || Lab.notes(book) end)
+    assert Lab.logs(book, "casts to entities: 1, the most for Lab.Stopping.Third :hung") != []
     go(handler)
     held(book, :brake)
     assert Enum.count(returns(book, :step), &(&1 == :late)) == 1
