@@ -43,6 +43,7 @@ defmodule Holt.PausedPeerTest do
 
     :ok = Test.freeze(peer)
     patient = Task.async(fn -> call_all.(60_000) end)
+    Lab.await(fn -> call(stopped, :holt_heartbeat, :state, [peer]) != :alive end)
     assert call_all.(1500) == List.duplicate({:exit, :timeout}, 6)
     assert call(stopped, Holt.Entity, :cast, [@counter, :cast, {:add, :n}]) == :ok
     :ok = Test.thaw(peer)

@@ -62,5 +62,10 @@ search(Name, Pid) ->
     Owners = holt_pid_index:owners(Name, Pid),
     case [Id || {Id, _} = Child <- Owners, holt_pid_index:is_recorded(Name, Child)] of
         [Id] -> {ok, Id};
-        [] -> {error, not_found}
+        [] -> miss(holt_nif:is_open(Name))
     end.
+
+%% A supervisor that has stopped here has no records, but may have the child on another node.
+-spec miss(IsOpen :: boolean()) -> {error, not_found} | holt_nif:invalid().
+miss(true) -> {error, not_found};
+miss(false) -> {invalid, no_instance}.
