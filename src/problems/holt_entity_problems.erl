@@ -18,7 +18,7 @@
 -spec ages(UnixMs :: integer()) -> #{{handler | alarm | cast, module()} => non_neg_integer()}.
 ages(Now) ->
     Handlers = [{{handler, Type}, Ms, Id} || {Ms, {Type, Id}, _} <- holt_entity_running:all()],
-    Oldest = oldest(Handlers ++ holt_oldest:all() ++ holt_entity_stuck:heads()),
+    Oldest = oldest(Handlers ++ waiting() ++ holt_entity_stuck:heads()),
     maps:map(fun(_Group, {Since, _Id}) -> max(0, Now - Since) end, Oldest).
 
 -spec oldest([{Group, Since :: integer(), Id :: term()}]) -> #{Group => {integer(), term()}}.
@@ -28,12 +28,23 @@ oldest(Heads) ->
     end,
     maps:filter(fun(Group, _) -> is_measured(Group) end, lists:foldl(Add, #{}, Heads)).
 
-%% The rows of a type without alarms are due only for their casts.  A test has a clock of its own.
+%% The rows of a type without alarms are due only for their casts and tasks, which may take long.
+-spec waiting() -> [holt_oldest:head()].
+waiting() ->
+    [Its || {{Work, Type}, _, _} = Its <- holt_oldest:all(), Work =:= cast orelse has_alarms(Type)].
+
+-spec has_alarms(module()) -> boolean().
+has_alarms(Type) ->
+    case holt_entity_config:find(Type) of
+        #{} = Config -> holt_entity_config:has_deadlines(Config);
+        {invalid, _} -> true
+    end.
+
+%% A test has a clock of its own.
 -spec is_measured({handler | alarm | cast, module()}) -> boolean().
-is_measured({Work, Type}) ->
+is_measured({_Work, Type}) ->
     case holt_entity_config:find(Type) of
         #{sandbox := true} -> false;
-        #{} = Config when Work =:= alarm -> holt_entity_config:has_deadlines(Config);
         _HereOrElsewhere -> true
     end.
 
@@ -42,7 +53,7 @@ find(Conditions, Now) ->
     Running = holt_entity_running:all(),
     Hung = [Handler || {Since, {Type, _}, _} = Handler <- Running, is_late(Type, Now - Since)],
     Failing = holt_entity_stuck:heads(),
-    Heads = maps:to_list(oldest(holt_oldest:all() ++ Failing)),
+    Heads = maps:to_list(oldest(waiting() ++ Failing)),
     Late = [
         late(Group, Oldest, Now, causes(Group, Failing, Running))
      || {{_, Type} = Group, {Since, _} = Oldest} <- Heads, is_late(Type, Now - Since)
@@ -94,9 +105,10 @@ hung({Since, {Type, Id}, Pid}, Now, Count, #{message_queue_len := Messages} = In
     holt_problems:finding().
 late({Work, Type}, {Since, Id}, Now, Causes) ->
     {Kind, What} =
-        case Work of
-            alarm -> {alarms_late, ["the alarms of ", holt_error:name(Type)]};
-            cast -> {casts_late, ["the casts to ", holt_error:name(Type)]}
+        case {Work, has_alarms(Type)} of
+            {alarm, true} -> {alarms_late, ["the alarms of ", holt_error:name(Type)]};
+            {alarm, false} -> {alarms_late, ["the tasks of ", holt_error:name(Type)]};
+            {cast, _} -> {casts_late, ["the casts to ", holt_error:name(Type)]}
         end,
     (finding(Kind, Type))#{
         since => Since,

@@ -85,6 +85,21 @@ defmodule Holt.EntityTasksTest do
              Deaf.stuck()
   end
 
+  test "a stuck task is a problem, also in a type without alarms" do
+    stop_supervised!(Deaf)
+    start_supervised!({Deaf, settle_ms: 1, warn_after_ms: 1000})
+    :ok = Deaf.call(1, {:task, :sum, {Enum, :sum, [1..3]}})
+    late = fn -> Enum.find(Holt.Cluster.status().problems, &(&1.subject == Deaf)) end
+    Lab.await(fn -> late.() != nil end)
+    assert %{kind: :alarms_late, message: "the tasks of " <> rest} = late.()
+    assert rest =~ "listed as stuck: 1"
+  end
+
+  test "another process is told how to get the id of its task" do
+    for function <- [&Holt.Entity.id/0, &Holt.Entity.request_id/0],
+        do: assert_raise(ArgumentError, ~r/pass the result to any process/, function)
+  end
+
   test "the log says how to mend a task" do
     log =
       capture_log(fn ->

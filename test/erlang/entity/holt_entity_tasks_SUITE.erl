@@ -118,7 +118,11 @@ each_failure_uses_an_attempt(_Config) ->
     await_equal([{t, {error, timeout}}], fun() -> outcomes(b) end),
     ok = act(c, {task, t, {binary, copy, [<<0>>, 17000000]}}),
     wait_until(fun() -> outcomes(c) =/= [] end),
-    ?assertMatch([{t, {error, {result_too_large, _, _}}}], outcomes(c)).
+    ?assertMatch([{t, {error, {result_too_large, _, _}}}], outcomes(c)),
+    ok = act(d, ?ONCE),
+    obey(fun() -> exit({refused, binary:copy(<<0>>, 100000)}) end),
+    wait_until(fun() -> outcomes(d) =/= [] end),
+    ?assertMatch([{t, {error, {crashed, {reason_too_large, _, {refused, _}}}}}], outcomes(d)).
 
 restart_uses_no_attempt(_Config) ->
     start(#{}),
