@@ -15,7 +15,7 @@ defmodule Holt.TaskNodesTest do
   setup %{db: db, line: line} do
     journal = Path.join(System.tmp_dir!(), "holt-tasks-#{System.pid()}-#{line}")
     File.write!(journal, "")
-    on_exit(fn -> File.rm(journal) end)
+    on_exit(fn -> Enum.each(Path.wildcard(journal <> "{,.db*}"), &File.rm/1) end)
     {:ok, _} = :holt_ct_postgres.sql(db, "DELETE FROM holt_store")
     type = :holt_entity.child_spec(Tasks, %{store: Lab.Changes.store(), poll_ms: 200})
     [journal: journal, children: [:holt_ct_postgres.pool(db), type]]
@@ -33,6 +33,55 @@ defmodule Holt.TaskNodesTest do
     Lab.await(fn -> peek(survivor, 1) != {:ok, [:set]} end, 120_000)
     assert peek(survivor, 1) == {:ok, [{:error, :node_lost}, :set]}
     assert [key, key] = runs(context)
+  end
+
+  @tag :extended
+  test "a task that halts its only node ends after its attempts", context do
+    request = {:set, {:task, :job, {Tasks, :halt, [context.journal]}, attempts: 1}}
+    first = on_file(context)
+    Test.call(first, :timer, :apply_after, [500, :holt_entity, :call, [Tasks, 1, request]])
+    Lab.await(fn -> not Lab.running?(first) end)
+
+    second = on_file(context)
+    assert call(second, 1, :node) == second
+    Lab.await(fn -> peek(second, 1) == {:ok, [{:error, :node_lost}, :set]} end)
+    assert [_] = runs(context)
+  end
+
+  @tag :extended
+  test "an overlapping deploy on one file uses no attempt", context do
+    old = on_file(context)
+    for id <- [:called, :woken], do: :ok = call(old, id, {:set, waiting(context)})
+    Lab.await(fn -> length(runs(context)) == 2 end)
+    new = on_file(context)
+    Lab.set(new, :finish, true)
+    lease = fn -> :holt_ct_sqlite.sql(file(context), "SELECT until FROM holt_pollers") end
+    before = lease.()
+    Lab.await(fn -> lease.() != before end)
+
+    assert call(new, :called, :node) == new
+    :ok = Test.shutdown(old)
+    for id <- [:called, :woken], do: assert(outcome(new, id) == {:ok, :finished})
+  end
+
+  @tag :extended
+  test "a stop that cannot write uses no attempt", context do
+    {old, new} = task_on_first_of_two(context.children, context)
+    {:ok, _} = :holt_ct_postgres.sql(context.db, "ALTER TABLE holt_store RENAME TO away")
+    :ok = Test.shutdown(old)
+    {:ok, _} = :holt_ct_postgres.sql(context.db, "ALTER TABLE away RENAME TO holt_store")
+    assert outcome(new, 1) == {:ok, :finished}
+  end
+
+  # The reply comes after the task's 14 s, and after the 5 s more that a hung entity gets.
+  @tag :extended
+  test "a call that is deferred while a drain waits for a task gets its full time", context do
+    type = :holt_entity.child_spec(Tasks, %{store: Lab.Changes.store(), handoff_ms: 14_000})
+    {old, new} = task_on_first_of_two([hd(context.children), type], context)
+    Test.call(old, :erlang, :spawn, [Holt.Supervisor, :drain, [Tasks]])
+    Process.sleep(10_000)
+    assert call(new, 1, {:reply_after, 11_000}) in [old, new]
+    assert outcome(new, 1) == {:ok, :finished}
   end
 
   test "a join moves idle entities, and repeats no task", context do
@@ -79,7 +128,29 @@ defmodule Holt.TaskNodesTest do
     assert [key, key] = runs(context)
   end
 
-  defp waiting(context), do: {:task, :job, {Tasks, :wait, [context.journal]}}
+  defp task_on_first_of_two(children, context) do
+    cluster = Lab.cluster(1, children: children)
+    [old] = Lab.ready(cluster.nodes, [Tasks])
+    :ok = call(old, 1, {:set, waiting(context)})
+    Lab.await(fn -> runs(context) != [] end)
+    [_, new] = Lab.ready([old, Test.add_node(cluster)], [Tasks])
+    Lab.set(new, :finish, true)
+    {old, new}
+  end
+
+  defp on_file(context) do
+    type = :holt_entity.child_spec(Tasks, %{store: :holt_ct_sqlite.store(file(context))})
+    hd(Lab.ready(Lab.cluster(1, children: [type]).nodes, [Tasks]))
+  end
+
+  defp outcome(node, id) do
+    Lab.await(fn -> peek(node, id) != {:ok, [:set]} end, 120_000)
+    {:ok, [outcome, :set]} = peek(node, id)
+    outcome
+  end
+
+  defp file(context), do: context.journal <> ".db"
+  defp waiting(context), do: {:task, :job, {Tasks, :wait, [context.journal]}, attempts: 1}
   defp runs(context), do: String.split(File.read!(context.journal))
   defp peek(node, id), do: Test.call(node, :holt_entity, :peek, [Tasks, id])
 

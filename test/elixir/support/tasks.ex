@@ -10,6 +10,11 @@ defmodule Lab.Tasks do
   def handle_call({:set, actions}, _from, notes), do: {:reply, :ok, [:set | notes], actions}
   def handle_call(:node, _from, notes), do: {:reply, node(), notes}
 
+  def handle_call({:reply_after, ms}, from, notes) do
+    {:ok, _} = :timer.apply_after(ms, GenServer, :reply, [from, node()])
+    {:noreply, notes}
+  end
+
   @impl true
   def handle_info({:holt_task, _name, outcome}, notes), do: {:noreply, [outcome | notes]}
 
