@@ -3,7 +3,7 @@
 %% @doc Lets an instance that is about to stop wait for its casts in {@link holt_outbox}.
 -module(holt_outbox_drain).
 
--export([await/2, step_ms/0]).
+-export([await/2, step_ms/0, is_over/0]).
 
 %% The wait ends when no cast was delivered for this time.  It is also all that a member waits if
 %% another one can take the casts.
@@ -32,6 +32,14 @@ await(Scope, Member) ->
 -spec step_ms() -> pos_integer().
 step_ms() ->
     ?STEP_MS.
+
+%% @doc Returns whether the last node's stop has used up its time for casts.
+-spec is_over() -> boolean().
+is_over() ->
+    case holt_node_facts:get(?MODULE) of
+        none -> false;
+        Deadline -> holt_deadline:left(Deadline) =:= 0
+    end.
 
 %% All queues are served during any wait, so a full one has counted for the later instances too.
 %% An outage would otherwise cost a step for each of them, and the node would be killed before it

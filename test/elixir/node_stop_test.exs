@@ -106,6 +106,25 @@ defmodule Holt.NodeStopTest do
   end
 
   @tag :extended
+  test "a slow type of the last node begins casts only within their time", context do
+    %{a: a, book: book} = context
+    boot([a], for(type <- [Second, First], do: {type, handoff_ms: 120_000}), [First, Second])
+    assert Test.call(a, Second, :call, [:slow, :node]) == a
+    keep_busy(context, First, :hold)
+
+    stop(a)
+    held(book, {Second, :slow})
+    :ok = Test.call(a, Second, :cast, [:in_time, :hold])
+    held(book, {Second, :in_time})
+
+    Lab.await(fn -> Test.call(a, :holt_outbox_drain, :is_over, []) end)
+    Test.call(a, Stopping, :note_returns, [[{:holt_entity_overlap, :holds, 3}]])
+    :ok = Test.call(a, Second, :cast, [:late, :hold])
+    Lab.await(fn -> Enum.count(returns(book, :holds), & &1) > 3 end)
+    assert all_held(book, {Second, :late}) == []
+  end
+
+  @tag :extended
   test "an entity that leaves early serves the task of a stopping handler", context do
     %{a: a, b: b, book: book} = context
     boot([a, b], for(type <- [Second, First], do: {type, handoff_ms: 120_000}), [First, Second])
