@@ -122,6 +122,7 @@ defmodule Holt.NodeStopTest do
     :ok = Test.call(a, Second, :cast, [:late, :hold])
     Lab.await(fn -> Enum.count(returns(book, :holds), & &1) > 3 end)
     assert all_held(book, {Second, :late}) == []
+    :ok = Test.kill(a)
   end
 
   @tag :extended
