@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Records the work and the CPU time of each NIF call on a normal scheduler.
  *
- * timed_FLAGS in the Makefile renames the NIF's nif_init() and the function
+ * timed_FLAGS in maintainers.mk renames the NIF's nif_init() and the function
  * that opens its resource type.  The VM finds the nif_init() below instead, so
  * every call and callback passes through here, with no change to the NIF.
  *

@@ -49,7 +49,7 @@ count_block(void)
 }
 
 /* Begins a function that the linker puts in the place of `name`.  The original
- * is real_name.  The Makefile finds these lines and passes --wrap for each. */
+ * is real_name.  maintainers.mk passes --wrap for each of these lines. */
 #define WRAP(name, type, ...)                                                  \
   type real_##name(__VA_ARGS__) __asm__("__real_" #name);                      \
   type wrap_##name(__VA_ARGS__) __asm__("__wrap_" #name);                      \
