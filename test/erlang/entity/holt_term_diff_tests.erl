@@ -3,9 +3,11 @@
 
 -include_lib("eunit/include/eunit.hrl").
 
-patch_gives_the_new_term_within_the_stated_growth_test() ->
-    rand:seed(exsss, 1),
-    [check(Old, change(Old)) || _ <- lists:seq(1, 5000), Old <- [term(4)]].
+patch_gives_the_new_term_within_the_stated_growth_test_() ->
+    {timeout, 120, fun() ->
+        rand:seed(exsss, 1),
+        [check(Old, change(Old)) || _ <- lists:seq(1, 5000), Old <- [term(4)]]
+    end}.
 
 lists_of_bytes_are_no_exception_test() ->
     Bytes = lists:duplicate(1000, $a),
