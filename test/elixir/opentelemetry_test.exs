@@ -71,7 +71,8 @@ defmodule Holt.OpenTelemetryTest do
       traced("web", fn -> Job.call(:a, :alarm) end)
       assert %{parent_span_id: :undefined, span_id: alarm} = span("handle_alarm")
       assert span("handle_cast").parent_span_id == alarm
-      assert alarm in [span("save").parent_span_id, span("save").parent_span_id]
+      # The call and the cast have saves too, and the spans can end in any order.
+      assert Enum.any?(1..3, fn _ -> span("save").parent_span_id == alarm end)
     end
 
     for ring <- [[:a], [:a, :b]] do
