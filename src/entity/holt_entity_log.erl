@@ -444,7 +444,7 @@ task_problem(bad_name) ->
 task_problem({expected_mfa, Term}) ->
     ["it has ", holt_error:show(Term, 20), "; give a tuple of module, function and arguments"];
 task_problem({undefined_function, {Module, Function, Arity}}) ->
-    Format = "~ts does not export ~tw/~w; define that function, and make it public",
+    Format = "~ts does not export ~ts/~b; define that function, and make it public",
     io_lib:format(Format, [holt_error:name(Module), Function, Arity]);
 task_problem({unstorable_argument, Term}) ->
     ["its arguments have ", holt_error:show(Term, 10), ", which cannot be stored; pass plain data"];
