@@ -307,7 +307,7 @@ start(Config) ->
         Nodes
     ),
     Daemon = start_daemon(Config, ["--option", "keys=group", "--peer", peer_name(A)]),
-    _ = members(Nodes, Scope, [Daemon]),
+    ok = holt_ct_daemon:await_members(A, Daemon, Scope, members(Nodes, Scope, [Daemon])),
     {Scope, Nodes, Daemon}.
 
 %% So many processes in each of these groups.
