@@ -143,7 +143,8 @@ defmodule Holt.ManualTest do
     %{nodes: [node]} = Holt.Test.start_cluster(1)
     options = for atom <- atoms(), option?(node, atom), do: to_string(atom)
     assert ~w(probe_ms on_diffs max_restarts start_ms) -- options == []
-    assert options -- row_names(read(@options)) == []
+    rare = section("docs/internals/guarantees.md", "Replication options")
+    assert options -- row_names(read(@options) <> rare) == []
   end
 
   test "the reference lists every discovery option" do
@@ -177,7 +178,7 @@ defmodule Holt.ManualTest do
 
   test "the log messages in the troubleshooting guide occur in the source" do
     source = String.replace(sources("{src,c_src}/**/*.{erl,c}"), ~r/"\s+"/, "")
-    messages = row_names(section("docs/guides/troubleshooting.md", "Log messages"))
+    messages = explained_messages()
     assert messages != []
     assert Enum.reject(messages ++ @self_explanatory, &String.contains?(source, &1)) == []
   end
@@ -187,10 +188,15 @@ defmodule Holt.ManualTest do
     calls = ~r/(?:\?LOG_(?:WARNING|ERROR)\(|\w\((?:warning|error),[\w\s,]+)\s*"([^"]+)",/
     daemon = String.replace(sources("c_src/node/**/*.c"), ~r/"\s+"/, "")
     logged = captures(calls, source) ++ captures(~r/log_(?:warning|error)\(\s*"([^"]+)"/, daemon)
-    listed = row_names(section("docs/guides/troubleshooting.md", "Log messages"))
+    listed = explained_messages()
     known = listed ++ @self_explanatory
     assert length(logged) > 10
     assert Enum.reject(logged -- ["%s"], &String.contains?(&1, known)) == []
+  end
+
+  defp explained_messages do
+    row_names(section("docs/guides/troubleshooting.md", "Log messages")) ++
+      row_names(section("docs/internals/counters.md", "Rare messages"))
   end
 
   defp sources(glob), do: Enum.map_join(files(glob), &read/1)
