@@ -2,6 +2,7 @@
 /* Who watches, beside those who write; and keys that many have. */
 #include <sched.h>
 #include <string.h>
+#include <time.h>
 
 #include "scenario.h"
 
@@ -10,6 +11,7 @@ void scenario_duplicates(void);
 
 #define WRITERS 3u
 #define KEYS 400u /* Of a writer. */
+#define REAPING_S 20
 
 /* One registry with one host. */
 struct room {
@@ -80,6 +82,7 @@ struct copy {
 struct watcher {
   struct room *room;
   struct copy copy;
+  time_t deadline; /* 0 while the writers run. */
 };
 
 static void
@@ -146,6 +149,24 @@ write_changes(void *argument)
   return NULL;
 }
 
+/* The host may remove the names of a dead process after the last writer has
+ * ended. So a watcher goes on until its copy has lost them too. */
+static bool
+has_ended(struct watcher *watcher)
+{
+  if (watcher->deadline == 0) {
+    if (stage_is_done(&watcher->room->stage)) {
+      watcher->deadline = time(NULL) + REAPING_S;
+    }
+    return false;
+  }
+  uint32_t held = 0;
+  for (uint32_t key = 0; key < WRITERS * KEYS; key++) {
+    held += watcher->copy.holders[key] == 0 ? 0 : 1;
+  }
+  return held == WRITERS * KEYS / 2 || time(NULL) > watcher->deadline;
+}
+
 /* Nothing is missed: more is kept than what is written here. */
 static void *
 watch_changes(void *argument)
@@ -157,7 +178,7 @@ watch_changes(void *argument)
   uint64_t from = 0;
   bool done;
   do {
-    done = stage_is_done(&room->stage);
+    done = has_ended(watcher);
     CHECK(user_changes(&user, &from, copy_change, &watcher->copy));
     sched_yield();
   } while (!done);
@@ -180,7 +201,7 @@ wait_for_changes(void *argument)
   bool done;
   CHECK(user_changes(&user, &from, copy_change, &watcher->copy));
   do {
-    done = stage_is_done(&room->stage);
+    done = has_ended(watcher);
     const uint64_t news = fake_messages(user.vm, &user.self);
     if (news > seen) {
       seen = news;
