@@ -61,6 +61,7 @@ await(Scope, Before, Deadline) ->
     end.
 
 %% The queues that an earlier wait has given up on are still there, and are not waited for again.
+%% Nothing announces that only those are left, so the later waits poll.
 -spec step(HasWaited :: boolean(), atom(), holt_deadline:deadline()) -> empty | stalled | late.
 step(true, Scope, Deadline) ->
     Try = fun() ->
