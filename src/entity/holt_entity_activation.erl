@@ -100,13 +100,20 @@ answered(Result, _Member, _View, _Attempts) ->
 %% `local' has no second choice of its own.
 -spec choose(config(), Id :: term(), Skipped :: [holt_nif:member()], holt_deadline:deadline()) ->
     {ok, holt_nif:member()} | failure().
-choose(#{name := Type, supervisor := Sup, placement := Placement}, Id, Skipped, Deadline) ->
+choose(#{name := Type, supervisor := Sup} = Config, Id, Skipped, Deadline) ->
     Choose = fun() -> holt_distribution:choose(Sup, Id, child(Type, Id), Skipped) end,
-    case Placement of
+    case map_get(placement, Config) of
         custom ->
             case holt_deadline:within(Choose, holt_deadline:left(Deadline)) of
-                {ok, Choice} -> Choice;
-                timeout -> {exit, timeout}
+                {ok, {ok, Member}} ->
+                    {ok, Member};
+                %% The only member that the strategy allows may have left early in its node's stop.
+                %% The request tries again.
+                {ok, Refusal} ->
+                    ok = holt_entity_host:ask_to_stay(Config),
+                    Refusal;
+                timeout ->
+                    {exit, timeout}
             end;
         local ->
             case holt_attributes:takes_children(Sup) andalso Choose() of

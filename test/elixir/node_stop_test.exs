@@ -34,6 +34,22 @@ defmodule Holt.NodeStopTest do
   end
 
   @tag :extended
+  test "a custom placement leaves early, and returns for a pinned entity", context do
+    %{a: a, b: b, book: book} = context
+    tree = [{Second, distribution: Stopping.Placement}, {First, handoff_ms: 120_000}]
+    boot([a, b], tree, [First, Second])
+    assert Test.call(b, Second, :call, [{:prefers, a}, :node]) == a
+    handler = keep_busy(context, First, :hold)
+
+    stop(a)
+    Lab.await(fn -> {:terminated, Second, {:prefers, a}, :shutdown} in Lab.notes(book) end)
+    assert Test.call(b, Second, :call, [{:prefers, a}, :node, 60_000]) == b
+    assert Test.call(b, Second, :call, [{:needs, a}, :node, 20_000]) == a
+    go(handler)
+    assert answer(book, First, :hold) == :ok
+  end
+
+  @tag :extended
   test "an entity that leaves early serves the processes that stop before it", context do
     %{a: a, b: b, book: book} = context
     boot([a, b], [{Second, handoff_ms: 120_000}, Brake, First], [First, Second])
@@ -122,6 +138,22 @@ defmodule Holt.NodeStopTest do
     :ok = Test.call(a, Second, :cast, [:late, :hold])
     Lab.await(fn -> Enum.count(returns(book, :holds), & &1) > 3 end)
     assert all_held(book, {Second, :late}) == []
+    :ok = Test.kill(a)
+  end
+
+  @tag :extended
+  test "the last node's time for a backlog counts for its handlers too", context do
+    %{a: a, book: book} = context
+    boot([a], [Brake, First], [First])
+    keep_busy(context, First, :hold)
+    :ok = Test.call(a, First, :cast, [1, :cast_again])
+    Test.call(a, Stopping, :note_returns, [[{:holt_patience, :next, 3}]])
+
+    stop(a)
+    Lab.await(fn -> Test.call(a, :holt_outbox_drain, :is_over, []) end)
+    held(book, :brake)
+    # The handler was killed without a wait of its own.
+    assert Enum.count(returns(book, :next), &(&1 != :timeout)) < 3
     :ok = Test.kill(a)
   end
 

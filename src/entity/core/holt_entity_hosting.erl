@@ -28,6 +28,7 @@
 %%
 %% On a stopping node a member may `leave' before its turn ({@link holt_entity_overlap}).  It comes
 %% back if no peer takes entities any more, since the processes that have yet to stop may need them.
+%% It also does so when it is asked to `stay', for an entity that may run on no other member.
 -module(holt_entity_hosting).
 
 -export([new/1, step/3]).
@@ -67,7 +68,7 @@
 %% member.  `unchanged': the peers to leave out.
 -type sync() :: #{lost := [node()], is_new := boolean(), unchanged := [node()]}.
 -type event() ::
-    {view, view()} | {has_database, boolean()} | {done | failed, job()} | drained | leave.
+    {view, view()} | {has_database, boolean()} | {done | failed, job()} | drained | leave | stay.
 -type effect() ::
     {gate, gate()}
     | {status, holt_attributes:status()}
@@ -143,7 +144,7 @@ event({Outcome, _OutdatedJob}, _Now, Hosting) when Outcome =:= done; Outcome =:=
     Hosting;
 event(drained, _Now, Hosting) ->
     Hosting#hosting{is_drained = true, has_left = false};
-event(leave, _Now, Hosting) ->
+event(Event, _Now, Hosting) when Event =:= leave; Event =:= stay ->
     Hosting.
 
 -spec join_anew(hosting()) -> hosting().
@@ -232,8 +233,8 @@ publish(leave, Status, #hosting{view = #{own := Own}} = Hosting) ->
         true -> {Hosting#hosting{has_left = true}, [{weight, withhold}]};
         false -> publish(Status, Hosting)
     end;
-publish(_Event, Status, #hosting{has_left = true, view = #{peers := Peers}} = Hosting) ->
-    case lists:any(fun takes_entities/1, Peers) of
+publish(Event, Status, #hosting{has_left = true, view = #{peers := Peers}} = Hosting) ->
+    case Event =/= stay andalso lists:any(fun takes_entities/1, Peers) of
         true -> publish(Status, Hosting);
         false -> {Hosting#hosting{has_left = false}, [{weight, restore}]}
     end;

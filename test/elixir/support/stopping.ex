@@ -21,6 +21,12 @@ for type <- [Lab.Stopping.First, Lab.Stopping.Second, Lab.Stopping.Third] do
 
     def handle_cast(:hold, id), do: Lab.Stopping.hold({__MODULE__, id}) && {:noreply, id}
 
+    def handle_cast(:cast_again, id) do
+      {_pid, monitor} = spawn_monitor(Holt.Entity, :cast, [__MODULE__, id, :cast_again])
+      receive do: ({:DOWN, ^monitor, _, _, _} -> Process.sleep(50))
+      {:noreply, id}
+    end
+
     def terminate(_reason, :slow), do: Lab.Stopping.hold({__MODULE__, :slow})
     def terminate(reason, id), do: Lab.Stopping.note({:terminated, __MODULE__, id, reason})
   end
@@ -37,6 +43,28 @@ defmodule Lab.Stopping.Brake do
 
   @impl true
   def terminate(_reason, _state), do: Lab.Stopping.hold(:brake)
+end
+
+defmodule Lab.Stopping.Placement do
+  @moduledoc "Places the ids `{:prefers, node}` and `{:needs, node}`."
+  @behaviour Holt.DistributionStrategy
+
+  @impl true
+  def choose_node(%{start: {_, _, [_type, {how, node}]}}, members) do
+    {there, elsewhere} =
+      members
+      |> Enum.filter(&(&1.status == :alive))
+      |> Enum.split_with(&(elem(&1.name, 1) == node))
+
+    case {there, how} do
+      {[member], _} -> {:ok, member}
+      {[], :prefers} -> {:ok, hd(elsewhere)}
+      {[], :needs} -> {:error, :pinned}
+    end
+  end
+
+  @impl true
+  def has_quorum?(_members), do: true
 end
 
 defmodule Lab.Stopping.Leases do

@@ -49,15 +49,26 @@ no_seed_breaks_a_rule_test_() ->
 
 %% Members that leave at the same time may each count on the other.
 members_that_leave_early_never_all_stay_away_test_() ->
-    Play = fun(Seed) ->
-        rand:seed(exsss, Seed),
-        Actions = [leave, look, {deliver, entry}, {deliver, claim}, sync, start],
-        Step = fun(_, World) -> act(pick(Actions), pick(?NODES), World) end,
-        Played = lists:foldl(Step, settle(new(fun(Effect) -> Effect end)), lists:seq(1, 30)),
-        #{nodes := Nodes} = settle(Played),
-        length([open || #node{gate = {open, _}} <- maps:values(Nodes)])
-    end,
+    Play = fun(Seed) -> length(open_nodes(play_stop(Seed, [leave]))) end,
     {timeout, 120, ?_assertEqual(1, lists:min(lists:map(Play, lists:seq(1, 50))))}.
+
+members_that_are_asked_to_stay_take_entities_unless_drained_test_() ->
+    Stay = fun(Name, World) -> act(stay, Name, World) end,
+    Play = fun(Seed) ->
+        Drained = act(drain, c, play_stop(Seed, [leave, stay])),
+        open_nodes(lists:foldl(Stay, Drained, ?NODES))
+    end,
+    {timeout, 120, ?_assertEqual([[a, b]], lists:usort(lists:map(Play, lists:seq(1, 50))))}.
+
+play_stop(Seed, Events) ->
+    rand:seed(exsss, Seed),
+    Actions = Events ++ [look, {deliver, entry}, {deliver, claim}, sync, start],
+    Step = fun(_, World) -> act(pick(Actions), pick(?NODES), World) end,
+    lists:foldl(Step, settle(new(fun(Effect) -> Effect end)), lists:seq(1, 30)).
+
+open_nodes(World) ->
+    #{nodes := Nodes} = settle(World),
+    lists:sort([Name || {Name, #node{gate = {open, _}}} <- maps:to_list(Nodes)]).
 
 entities_start_twice_without_the_synchronization_test() ->
     Skip = fun
@@ -259,8 +270,8 @@ act(passivate, Name, World) ->
     change(Name, fun(Node) -> Node#node{running = []} end, World);
 act(database, Name, World) ->
     change(Name, fun(Node) -> Node#node{has_database = not Node#node.has_database} end, World);
-act(leave, Name, World) ->
-    step(leave, Name, look(Name, World));
+act(Event, Name, World) when Event =:= leave; Event =:= stay ->
+    step(Event, Name, look(Name, World));
 act(drain, Name, World) ->
     Drained = change(Name, fun(N) -> publish(#{weight => 0}, N#node{is_drained = true}) end, World),
     step(drained, Name, look(Name, Drained));
