@@ -4,7 +4,9 @@
 %% It has one entry for each due row of this node.  All times are Unix milliseconds.
 %%
 %% A row stays due while its work waits, which may take hours.  The poller leaves it alone as long
-%% as the process that has the work lives, and reads many such rows less often.
+%% as the process that has the work lives, and reads many such rows less often.  The process
+%% of a row with tasks is looked up at every poll, even one that does not read the row, since only a
+%% wake starts those tasks again.
 %%
 %% Only so many alarms may wait for a turn in a process.  But the store does not say why a row is
 %% due, so each further row gets one `tend', which does all but run an alarm.  The rows that do have
@@ -36,13 +38,13 @@
     room := non_neg_integer() | infinity,
     whereis := fun((holt_store:key()) -> Process :: term())
 }.
-%% `parked': an alarm waits for a turn.  `waiting': casts do.  `paused': an alarm has failed, and
-%% the row has been saved with this time.
+%% `parked': an alarm waits for a turn.  `waiting': casts do.  `running': the process has taken
+%% tasks.  `paused': an alarm has failed, and the row has been saved with this time.
 -type answer() ::
     done
     | {later, AlarmMs :: timeout()}
     | {parked, Process :: term()}
-    | {waiting, AlarmMs :: timeout(), Process :: term()}
+    | {waiting | running, AlarmMs :: timeout(), Process :: term()}
     | {paused, AlarmMs :: non_neg_integer(), holt_store:due() | unknown}
     | {queued, NeedsRecheck :: boolean()}.
 %% `entity': its callback or its row.  `outage': the store or a full queue.
@@ -61,6 +63,8 @@
     late_since = none :: integer() | none,
     %% Its entity has said that an alarm is due.
     has_alarm = false :: boolean(),
+    %% Its entity has once answered `running'.  The row may keep its time through other answers.
+    has_tasks = false :: boolean(),
     %% The wakes that have failed in a row, and those of them that were no outage.
     failures = 0 :: non_neg_integer(),
     own_failures = 0 :: non_neg_integer()
@@ -124,19 +128,22 @@ first(Count, Iterator) ->
 %% @doc Returns where a sweep goes on after its first page, and the rows to claim before there.
 %% Each page of waiting rows lets one poll skip to the rows that have become due lately.
 -spec skip(Last :: row(), view(), memory()) -> {{After :: row(), [row()]}, memory()}.
-skip(Last, #{now := Now} = View, Memory) ->
+skip(Last, View, Memory) ->
     Recent = {Memory#memory.swept_at - ?SETTLE_MS, <<>>},
     case Last < Recent andalso may_skip(View, Memory) of
         true ->
-            Ready = [
-                Row
-             || {Row, #entry{status = Status, at = At}} <- within({Last, Recent}, Memory),
-                Status =/= done andalso At =< Now
-            ],
+            Unread = within({Last, Recent}, Memory),
+            Ready = [Row || {Row, Entry} <- Unread, is_ready_unread(Row, Entry, View)],
             {{Recent, Ready}, Memory#memory{has_skipped = true}};
         false ->
             {{Last, []}, Memory}
     end.
+
+%% A row that is not read may no longer be due.  Only tasks are worth a wake that may be in vain.
+-spec is_ready_unread(row(), #entry{}, view()) -> boolean().
+is_ready_unread(Row, #entry{has_tasks = true} = Entry, View) -> is_ready(Row, Entry, View);
+is_ready_unread(_Row, #entry{status = done}, _View) -> false;
+is_ready_unread(_Row, #entry{at = At}, #{now := Now}) -> At =< Now.
 
 -spec may_skip(view(), memory()) -> boolean().
 may_skip(#{now := Now, members := Members}, #memory{members = {Members, Since}} = Memory) ->
@@ -214,8 +221,9 @@ has_room(Row, #{room := Room}, #memory{queued = Queued}) ->
 %% @doc Takes the result of a wake.  After a timeout the handler may still be running.
 -spec answered(row(), result(), Now :: integer(), memory()) -> {report(), memory()}.
 answered({Due, Key} = Row, {ok, Answer}, Now, Memory) ->
-    #entry{members = Members, late_since = Since} = entry(Row, Memory),
-    Entry = with_alarm(Answer, Since, (of_answer(Answer, Due, Now))#entry{members = Members}),
+    #entry{members = Members, late_since = Since} = Asked = entry(Row, Memory),
+    Answered = with_tasks(Asked, of_answer(Answer, Due, Now)),
+    Entry = with_alarm(Answer, Since, Answered#entry{members = Members}),
     case Answer of
         {paused, _, Saved} when is_integer(Saved) ->
             {none, enter({Saved, Key}, Entry, enter(Row, of_answer(done, Due, Now), Memory))};
@@ -225,7 +233,8 @@ answered({Due, Key} = Row, {ok, Answer}, Now, Memory) ->
 answered(Row, timeout, Now, Memory) ->
     {none, enter(Row, (entry(Row, Memory))#entry{status = new, at = Now}, Memory)};
 answered(Row, {failed, Cause}, Now, #memory{poll_ms = PollMs} = Memory) ->
-    #entry{failures = Failures, own_failures = Own, late_since = Since} = entry(Row, Memory),
+    Asked = entry(Row, Memory),
+    #entry{failures = Failures, own_failures = Own, late_since = Since} = Asked,
     %% An outage does not lengthen the pause, which would otherwise outlast it by minutes.
     {Earlier, OwnNow} =
         case Cause of
@@ -234,7 +243,12 @@ answered(Row, {failed, Cause}, Now, #memory{poll_ms = PollMs} = Memory) ->
         end,
     Ms = holt_entity_schedule:pause_ms(Earlier, PollMs, {Row, Now}),
     Entry = #entry{status = failed, at = Now + Ms, failures = Failures + 1, own_failures = OwnNow},
-    {{failed, Failures + 1, Ms}, enter(Row, Entry#entry{late_since = Since}, Memory)}.
+    Failed = with_tasks(Asked, Entry#entry{late_since = Since}),
+    {{failed, Failures + 1, Ms}, enter(Row, Failed, Memory)}.
+
+-spec with_tasks(Before :: #entry{}, #entry{}) -> #entry{}.
+with_tasks(#entry{has_tasks = true}, Entry) -> Entry#entry{has_tasks = true};
+with_tasks(#entry{has_tasks = false}, Entry) -> Entry.
 
 -spec with_alarm(answer(), Since :: integer() | none, #entry{}) -> #entry{}.
 with_alarm(Answer, Since, Entry) ->
@@ -251,6 +265,8 @@ of_answer({parked, Process}, _Due, Now) ->
 %% A sender that is evicted, or whose cast stops it, must not be activated at every poll.
 of_answer({waiting, AlarmMs, Process}, Due, Now) ->
     waiting(Process, Now + min(AlarmMs, ?RECHECK_MS), Now + later_ms(Due, Now));
+of_answer({running, AlarmMs, Process}, _Due, Now) ->
+    (waiting(Process, Now + min(AlarmMs, ?RECHECK_MS), Now))#entry{has_tasks = true};
 of_answer({paused, AlarmMs, _Saved}, _Due, Now) ->
     #entry{status = paused, at = Now + AlarmMs};
 of_answer({queued, true}, _Due, Now) ->

@@ -5,9 +5,12 @@
 
 -export([adopt/2, choose/2, ahead_of/2, run/2, note_changes/3, failed/3]).
 %% For the poller's requests
--export([outlook/1, tend/2, note_waiting/1]).
+-export([outlook/1, without_alarm/1, tend/2, note_waiting/1]).
 
 -include("holt_entity_machine.hrl").
+
+%% A copy that has tasks and may be outdated has the poller ask again after this time.
+-define(UNCONFIRMED_MS, 10000).
 
 %% @doc Gives the machine a state that it has just loaded.  If it stops before an alarm whose pause
 %% is over, it leaves the row due at that alarm's time, by which the poller lists it as failing.
@@ -151,10 +154,18 @@ save_pause(_Why, Request, #machine{config = Config, id = Id, now = Now} = Machin
 %% @doc Returns why the row is due although no alarm may run.  A copy that may be outdated must not
 %% keep the poller away for long.
 -spec outlook(#machine{}) -> holt_alarm_memory:answer().
-outlook(#machine{state = State, freshness = Freshness, now = #now{unix_ms = Now}} = Machine) ->
-    #{marks := Marks} = Row = row(Machine),
+outlook(#machine{freshness = Freshness, self = Process} = Machine) ->
     AlarmMs = holt_entity_effects:alarm_in(Machine),
-    IsCurrent = holt_entity_freshness:good_until(Freshness) =/= none,
+    case {has_taken(Machine), holt_entity_freshness:good_until(Freshness) =/= none} of
+        {true, true} -> {running, AlarmMs, Process};
+        {true, false} -> {running, min(AlarmMs, ?UNCONFIRMED_MS), Process};
+        {false, IsCurrent} -> outlook(AlarmMs, IsCurrent, Machine)
+    end.
+
+-spec outlook(AlarmMs :: timeout(), IsCurrent :: boolean(), #machine{}) ->
+    holt_alarm_memory:answer().
+outlook(AlarmMs, IsCurrent, #machine{state = State, now = #now{unix_ms = Now}} = Machine) ->
+    #{marks := Marks} = Row = row(Machine),
     IsParked = is_map_key(blank, Marks) andalso Machine#machine.parking =/= unused,
     case {IsParked orelse keeps_row_due(Machine), holt_entity_schedule:earliest(Row) =< Now} of
         {true, _} when IsCurrent -> {waiting, AlarmMs, Machine#machine.self};
@@ -162,11 +173,23 @@ outlook(#machine{state = State, freshness = Freshness, now = #now{unix_ms = Now}
         _ -> {later, AlarmMs}
     end.
 
+%% @doc Returns the answer to a request for an alarm that has found none to run.  It may have taken
+%% tasks instead.  If their write fails, the row keeps its time, and the poller has to come again.
+-spec without_alarm(#machine{}) -> holt_alarm_memory:answer().
+without_alarm(Machine) ->
+    case has_taken(Machine) of
+        true -> outlook(Machine);
+        false -> done
+    end.
+
 %% The poller has to watch a process that has such work.
 -spec keeps_row_due(#machine{}) -> boolean().
 keeps_row_due(Machine) ->
-    holt_entity_streams:has_unsent(Machine) orelse
-        map_size(holt_entity_schedule:taken(row(Machine))) > 0.
+    holt_entity_streams:has_unsent(Machine) orelse has_taken(Machine).
+
+-spec has_taken(#machine{}) -> boolean().
+has_taken(Machine) ->
+    map_size(holt_entity_schedule:taken(row(Machine))) > 0.
 
 %% @doc Leaves a due alarm in the store if only that would keep the entity active.  Otherwise the
 %% request is a wake.

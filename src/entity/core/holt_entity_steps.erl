@@ -99,10 +99,11 @@ wait(Request, #machine{rest = {wanted, End}, saves = Saves, now = #now{ms = Now}
     end;
 wait(Request, #machine{rest = {{until, Ms}, _End}, now = #now{ms = Now}} = Machine) when Now < Ms ->
     Timed = holt_entity_effects:set_timer(alarm, Ms - Now, Machine),
-    holt_entity_effects:reply(Request, done, Timed);
+    holt_entity_effects:reply(Request, holt_entity_firing:without_alarm(Machine), Timed);
 wait(Request, #machine{held = Held} = Machine) ->
     Reminded = lists:foldl(fun remind/2, Machine, maps:keys(Held)),
-    holt_entity_effects:reply(Request, done, holt_entity_effects:arm_alarm(Reminded)).
+    Answer = holt_entity_firing:without_alarm(Machine),
+    holt_entity_effects:reply(Request, Answer, holt_entity_effects:arm_alarm(Reminded)).
 
 -spec remind(key(), #machine{}) -> #machine{}.
 remind(Key, #machine{held = Held} = Machine) ->

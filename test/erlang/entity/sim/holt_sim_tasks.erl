@@ -119,6 +119,13 @@ effect({store, #job{operation = {save, Data, _Due}, until = Until} = Job, _}, Co
 effect({reply, {_, Ref}, {error, delayed}}, Copy) ->
     {_, #request{origin = Origin}} = get({request, Ref}),
     ?ENSURE(Origin =/= call orelse not is_running(Copy), {call_waits_for_task, Copy});
+%% After any of these answers the poller might not notice the copy's exit for a minute.
+effect({reply, {_, Ref}, {ok, Answer, _}}, Copy) when
+    Answer =:= done; element(1, Answer) =:= waiting; element(1, Answer) =:= later
+->
+    {_, #request{operation = Operation}} = get({request, Ref}),
+    IsPoll = Operation =:= wake orelse Operation =:= tend,
+    ?ENSURE(not IsPoll orelse map_size(runners(Copy)) =:= 0, {task_not_watched, Copy});
 effect({exit, Reason}, Copy) ->
     ?ENSURE(map_size(runners(Copy)) =:= 0, {task_outlives_entity, Copy}),
     case get({interrupted_ms, Copy}) of

@@ -123,6 +123,12 @@ effect({reply, _, {ok, Answer, _}}, Id) when
 ->
     #copy{began_ms = BeganMs} = Copy = get({turns, Id}),
     ?ENSURE(is_fresh(Copy#copy{changed_ms = BeganMs}), {token_not_checked, wake});
+%% In the sandbox a wake starts due tasks without a check, as the entity's own timer would.
+effect({reply, From, {ok, {running, AlarmMs, Id}, Id}}, Id) ->
+    case holt_sim:setting(config) of
+        #{sandbox := true} -> ok;
+        #{sandbox := false} -> effect({reply, From, {ok, {waiting, AlarmMs, Id}, Id}}, Id)
+    end;
 effect({timer, Ms}, Id) ->
     change(Id, fun(Copy) -> Copy#copy{timer_ms = holt_sim:now() + Ms} end);
 effect({emit, {failed, _}}, Id) ->

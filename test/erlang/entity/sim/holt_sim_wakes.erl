@@ -57,7 +57,11 @@ skipped({_, {UntilMs, _}} = Range, Node, #{now := Now, members := Members} = Vie
     IsRecent = Now - WholeMs =< ?MINUTE_MS andalso Then =:= Members,
     IsSaved = UntilMs + map_get(store_ms, holt_sim:setting(config)) < SweptMs,
     ?ENSURE(HadWaiting andalso IsRecent andalso IsSaved, {rows_skipped, Node}),
-    [?ENSURE(not is_over(Heard, View), {not_woken, Heard}) || {_, Heard} <- within(Range, Node)].
+    [?ENSURE(not is_over(Heard, View), {not_woken, Heard}) || {_, Heard} <- within(Range, Node)],
+    [
+        ?ENSURE(not is_void(Row, Heard, View), {task_not_restarted, Heard})
+     || {Row, #heard{what = {running, _, _}} = Heard} <- within(Range, Node)
+    ].
 
 swept(Overdue, Node, #{now := Now, members := Members}) ->
     erase({has_skipped, Node}) =:= true orelse put({whole_sweep, Node}, {Now, Members}),
@@ -71,12 +75,12 @@ swept(Overdue, Node, #{now := Now, members := Members}) ->
         How =/= later,
         max(Due, Ms) < LongAgo
     ],
-    OnlyCasts = [x || #heard{what = {waiting, _, _}} <- All],
+    NoAlarm = [x || #heard{what = {How, _, _}} <- All, How =:= waiting orelse How =:= running],
     ?ENSURE(Overdue >= length(Late), {overdue_miscounted, Node}),
-    ?ENSURE(Overdue =< length(All) - length(OnlyCasts), {overdue_miscounted, Node}).
+    ?ENSURE(Overdue =< length(All) - length(NoAlarm), {overdue_miscounted, Node}).
 
 is_waiting(#heard{what = What}) ->
-    is_tuple(What) andalso lists:member(element(1, What), [parked, waiting, queued]).
+    is_tuple(What) andalso lists:member(element(1, What), [parked, waiting, running, queued]).
 
 is_over(#heard{what = What, ms = Ms}, #{now := Now}) ->
     Now - Ms >= lasts_ms(What).
@@ -84,6 +88,7 @@ is_over(#heard{what = What, ms = Ms}, #{now := Now}) ->
 lasts_ms(nothing) -> 0;
 lasts_ms({later, AlarmMs}) -> min(AlarmMs, ?MINUTE_MS);
 lasts_ms({waiting, AlarmMs, _}) -> min(AlarmMs, ?RECHECK_MS);
+lasts_ms({running, AlarmMs, _}) -> min(AlarmMs, ?RECHECK_MS);
 lasts_ms({parked, _}) -> ?RECHECK_MS;
 lasts_ms({queued, true}) -> ?RECHECK_MS;
 lasts_ms({paused, AlarmMs, _}) -> AlarmMs;
@@ -94,6 +99,8 @@ lasts_ms(_Other) -> infinity.
 is_void(_Row, #heard{what = done, ms = Ms}, #{now := Now}) ->
     Ms < Now;
 is_void({_, Key}, #heard{what = {parked, Copy}, ms = Ms}, #{whereis := Whereis, now := Now}) ->
+    Whereis(Key) =/= Copy andalso Ms =< Now;
+is_void({_, Key}, #heard{what = {running, _, Copy}, ms = Ms}, #{whereis := Whereis, now := Now}) ->
     Whereis(Key) =/= Copy andalso Ms =< Now;
 is_void({_, Key}, #heard{what = {waiting, _, Copy}, ms = Ms, members = Then}, View) ->
     #{whereis := Whereis, now := Now, members := Members} = View,
@@ -114,6 +121,7 @@ asks(How, {_, Key} = Row, Node, #{room := Room, whereis := Whereis, members := M
             {queued, _} -> How =:= wake;
             {parked, Copy} -> Whereis(Key) =/= Copy;
             {waiting, _, Copy} -> Whereis(Key) =/= Copy;
+            {running, _, Copy} -> Whereis(Key) =/= Copy;
             _ -> is_void(Row, Heard, View)
         end,
     ?ENSURE(HasCause orelse is_over(Heard, View), {woken_in_vain, What}),
