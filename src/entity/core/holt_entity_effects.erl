@@ -50,10 +50,17 @@ wait(For, Task, #machine{agenda = Agenda} = Machine) ->
 %% @doc Waits for all jobs.  Asking the writer anew also moves background work ahead, and holds if a
 %% handler has taken an acknowledgement out of the mailbox.
 -spec flush(task(), #machine{}) -> #machine{}.
-flush(Task, #machine{saves = Saves, now = #now{ms = Now}} = Machine) ->
-    Last = #job{operation = none, class = call, until = Now},
-    {Job, Sent} = holt_entity_saves:submit(Last, none, Saves),
+flush(Task, #machine{saves = Saves} = Machine) ->
+    {Job, Sent} = holt_entity_saves:submit(last_job(Task, Machine), none, Saves),
     wait({flush, Job#job.number}, Task, add({flush, Job}, Machine#machine{saves = Sent})).
+
+%% The outcome of a task is lost if a write before it fails.  That write gets its patience when the
+%% writer merges the two jobs.
+-spec last_job(task(), #machine{}) -> #job{}.
+last_job(#request{alarm = {task, _}} = Request, Machine) ->
+    job(Request#request{class = call}, Machine);
+last_job(_Task, #machine{now = #now{ms = Now}}) ->
+    #job{operation = none, class = call, until = Now}.
 
 -spec new_run(Callback :: atom(), Arguments :: [term()], #machine{}) -> #run{}.
 new_run(Callback, Arguments, #machine{state = State, deferred = Deferred}) ->
@@ -114,7 +121,7 @@ send([{From, Reply, _} | Waiters], Machine) -> add({reply, From, Reply}, send(Wa
 %% @doc Returns a job without an operation, which is worth trying as long as the request is.
 -spec job(#request{}, #machine{}) -> #job{}.
 job(#request{alarm = {task, _}, class = Class}, #machine{now = #now{ms = Now}}) ->
-    #job{operation = none, class = Class, until = Now + ?OUTCOME_MS};
+    #job{operation = none, class = Class, until = Now + ?OUTCOME_MS, is_patient = true};
 job(#request{class = Class} = Request, #machine{now = #now{ms = Now}} = Machine) ->
     Until = until(Request, Now),
     Job = #job{operation = none, class = Class, until = min(Until, Now + ?REPEAT_MS_MAX)},

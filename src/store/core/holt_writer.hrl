@@ -18,6 +18,8 @@
     checkers = [] :: [holt_writer_copy:waiter()],
     %% A transient failure is repeated until this time.
     until :: integer(),
+    %% So is a write that gets no answer within the time limit of a statement.
+    is_patient = false :: boolean(),
     %% When the last of its callers gives up, if all of them may be refused as overloaded.
     deadline = none :: integer() | none,
     %% Counts an entity's jobs.  The writer acknowledges that of the latest in a merged job.  The
@@ -42,6 +44,8 @@
     %% How many statements may run at once, without and with those that are slow.
     places :: {pos_integer(), pos_integer()} | unlimited,
     is_batching :: boolean(),
+    %% Each save changes the token.
+    uses_up_tokens = false :: boolean(),
     kind = <<>> :: binary(),
     %% Is equal for the types whose rows may share a statement.
     table = none :: holt_entity_store:table() | none

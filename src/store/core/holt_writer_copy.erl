@@ -9,6 +9,10 @@
 %% A write that is in doubt may be repeated with the same token, also merged with later changes,
 %% because the store accepts a token once.  Only a success ends the doubt.
 %%
+%% A patient write that has timed out is in doubt too, and may yet run.  A custom store need not
+%% change the token at a save, and the late write could then undo a later one.  So it is repeated
+%% only in a store that is known to use up its tokens.
+%%
 %% If the store rejects the data of a merged write, its parts are written one by one.  The changes
 %% before the rejected one are thus stored, and those after it fail with `rolled_back'.
 %%
@@ -17,8 +21,9 @@
 %% recovered just before the trial, so the row is blamed only if it is then refused again.
 -module(holt_writer_copy).
 
--export([new/2, profile/1, key/1, lane/1, bytes/1, deadline/1, is_waiting/2]).
+-export([new/2, profile/1, key/1, lane/1, bytes/1, deadline/1, is_waiting/2, is_patient/2]).
 -export([submit/2, cancel/1, start/2, finish/4, pause/1, resume/1, refuse/2, shed/1]).
+-export([announce/2, killed/1]).
 
 -export_type([copy/0, waiter/0, result/0, ack/0]).
 
@@ -65,7 +70,9 @@
     is_paused = false :: boolean(),
     trial = none ::
         none | {due, Refusal :: term(), Errors :: non_neg_integer()} | {passed, term()} | failed,
-    failure = none :: failure() | none
+    failure = none :: failure() | none,
+    %% The source of the alarm whose handler the entity is running.
+    alarm = none :: term()
 }).
 
 -opaque copy() :: #copy{}.
@@ -98,6 +105,12 @@ is_waiting(Store, #copy{running = none, waiting = #job{} = Job, profile = #profi
 is_waiting(_Store, _Copy) ->
     false.
 
+%% @doc Returns whether the copy has a job that is to outlast a store which does not answer.
+-spec is_patient(NowMs :: integer(), copy()) -> boolean().
+is_patient(Now, #copy{running = Running} = Copy) ->
+    Jobs = [Running | later_jobs(Copy)],
+    [Job || #job{is_patient = true, until = Until} = Job <- Jobs, Until > Now] =/= [].
+
 -spec work(#job{}) -> holt_writer_lanes:work().
 work(#job{operation = {save, Data, _}}) -> holt_writer_lanes:save(Data);
 work(#job{operation = {read, _}}) -> read;
@@ -126,6 +139,17 @@ submit(#job{operation = none} = Job, Copy) ->
     {[ack(Job, ok)], Copy};
 submit(Job, Copy) ->
     {[], Copy#copy{waiting = Job}}.
+
+%% @doc Notes the alarm whose handler begins.  Its result or its failure leads to a job, which
+%% replaces it with `none'.
+-spec announce(Source :: term() | none, copy()) -> copy().
+announce(Source, Copy) ->
+    Copy#copy{alarm = Source}.
+
+%% @doc Returns what the successor of a killed entity has to know.
+-spec killed(copy()) -> holt_writer_rejections:rejection() | none.
+killed(#copy{alarm = none}) -> none;
+killed(#copy{alarm = Source}) -> {rejected, Source, {outcome_unknown, killed}}.
 
 %% @doc Drops a load that has not started.  One that is running is not repeated.
 -spec cancel(copy()) -> {[ack()], copy()}.
@@ -189,7 +213,23 @@ finish({transient, Reason}, _Duration, Now, Copy) ->
         late -> refuse(Reason, repeat(Copy));
         Paused -> Paused
     end;
-finish({Class, Reason} = Failure, _Duration, _Now, #copy{running = Job} = Copy) ->
+finish({unknown, timeout} = Failure, Duration, Now, #copy{running = Job} = Copy) ->
+    #profile{uses_up_tokens = MayRepeat} = Copy#copy.profile,
+    case MayRepeat andalso holt_writer_job:is_write(Job) andalso is_patient(Now, Copy) of
+        true ->
+            InDoubt = Copy#copy{running = doubt(Failure, Job)},
+            finish({transient, timeout}, Duration, Now, InDoubt);
+        false ->
+            judge(Failure, Copy)
+    end;
+finish(Failure, _Duration, _Now, Copy) ->
+    judge(Failure, Copy).
+
+-spec judge({Class :: atom(), Reason :: term()}, copy()) ->
+    Failed | {again, copy()} | {remember, holt_writer_rejections:rejection(), Failed}
+when
+    Failed :: {[ack()], copy()}.
+judge({Class, Reason} = Failure, #copy{running = Job} = Copy) ->
     IsWrite = holt_writer_job:is_write(Job),
     Noted =
         case IsWrite andalso Class =:= unknown of

@@ -387,14 +387,26 @@ refuse_waiting(Store, #writer{lanes = Lanes} = Writer) ->
     Refuse = fun({Lane, Entity}, Next) ->
         case waiting(Lane, Entity, Next) of
             none -> Next;
-            Copy -> replace(Entity, Copy, holt_writer_copy:refuse(timeout, Copy), Next)
+            Copy -> refuse_or_keep(Entity, Copy, Next)
         end
     end,
     lists:foldl(Refuse, Writer#writer{lanes = Cleared}, Listed).
 
-%% Ends all jobs of one entity type as their time limits would.
+%% The lane has been cleared, so a job that stays is listed again.
+-spec refuse_or_keep(entity(), holt_writer_copy:copy(), #writer{}) -> #writer{}.
+refuse_or_keep(Entity, Copy, #writer{lanes = Lanes, now = Now} = Writer) ->
+    case holt_writer_copy:is_patient(Now, Copy) of
+        true ->
+            {Lane, Profile} = {holt_writer_copy:lane(Copy), holt_writer_copy:profile(Copy)},
+            Writer#writer{lanes = holt_writer_lanes:add(Lane, Profile, Entity, Now, Lanes)};
+        false ->
+            replace(Entity, Copy, holt_writer_copy:refuse(timeout, Copy), Writer)
+    end.
+
+%% Ends all jobs of one entity type as their time limits would.  The statements come first, since a
+%% patient job then waits again.
 -spec abandon(holt_entity_store:id(), #writer{}) -> #writer{}.
-abandon(Store, #writer{copies = Copies, statements = All} = Writer) ->
+abandon(Store, #writer{statements = All} = Writer) ->
     Refuse = fun(Entity, Copy, Next) ->
         case holt_writer_copy:is_waiting(Store, Copy) of
             true -> replace(Entity, Copy, holt_writer_copy:refuse(timeout, Copy), Next);
@@ -402,7 +414,8 @@ abandon(Store, #writer{copies = Copies, statements = All} = Writer) ->
         end
     end,
     Leave = fun(Id, Statement, Next) -> leave(Store, Id, Statement, Next) end,
-    maps:fold(Leave, maps:fold(Refuse, Writer, Copies), All).
+    Left = maps:fold(Leave, Writer, All),
+    maps:fold(Refuse, Left, Left#writer.copies).
 
 %% A statement goes on for the other types that it serves, as a poll always does.
 -spec leave(holt_entity_store:id(), statement_id(), #statement{}, #writer{}) -> #writer{}.

@@ -37,9 +37,9 @@ merge(#job{parts = Parts, replaced_bytes = Bytes} = Earlier, Later) ->
 
 %% @doc Returns the parts of a job that has been attempted, in order.  Each is a write.
 -spec split(#job{}) -> [#job{}].
-split(#job{parts = Parts, class = Class, until = Until, doubt = Doubt}) ->
+split(#job{parts = Parts, class = Class, until = Until, is_patient = IsPatient, doubt = Doubt}) ->
     [
-        Part#job{class = Class, until = Until, doubt = Doubt, attempts = 1}
+        Part#job{class = Class, until = Until, is_patient = IsPatient, doubt = Doubt, attempts = 1}
      || Part <- lists:reverse(Parts)
     ].
 
@@ -60,6 +60,7 @@ combine(Earlier, Later) ->
         waiters = Later#job.waiters ++ Earlier#job.waiters,
         checkers = Later#job.checkers ++ Earlier#job.checkers,
         until = max(Earlier#job.until, Later#job.until),
+        is_patient = Earlier#job.is_patient orelse Later#job.is_patient,
         deadline = later_deadline(Earlier, Later),
         number = max(Earlier#job.number, Later#job.number),
         changes = Earlier#job.changes + Later#job.changes

@@ -20,7 +20,9 @@ suite() ->
     [{timetrap, {minutes, 2}}].
 
 all() ->
-    NeedPostgres = [task_starts_after_its_write, outage_uses_no_attempt],
+    NeedPostgres = [
+        task_starts_after_its_write, outage_uses_no_attempt, outcome_outlasts_a_slow_store
+    ],
     cases() ++ NeedPostgres ++
         holt_ct:extended([long_line_waits_in_the_store, copy_takes_tasks_along, {group, sqlite}]).
 
@@ -33,6 +35,7 @@ cases() ->
         cancelled_task_has_no_outcome,
         each_failure_uses_an_attempt,
         restart_uses_no_attempt,
+        old_task_restarts_at_the_next_poll,
         running_task_keeps_its_entity,
         waiting_task_makes_way,
         task_that_crashes_its_entity_is_stuck,
@@ -139,6 +142,31 @@ restart_uses_no_attempt(_Config) ->
     end,
     {Last, a, _} = lists:foldl(Restart, received(started), Causes),
     finish(Last, a).
+
+%% A poller leaves the row of stored casts alone for a minute, if it has been due so long.
+old_task_restarts_at_the_next_poll(_Config) ->
+    start(#{concurrency => 1}),
+    ok = act(a, ?ONCE),
+    {First, a, _} = received(started),
+    store_tasks(b, #{t => stored_task(waiting)}),
+    await_equal(1, fun() -> metric(entity_task_queue) end),
+    await_sweeps(10),
+    Pid = holt_entity:whereis(?E, b),
+    exit(Pid, kill),
+    await_exit(Pid),
+    finish(First, a),
+    holt_ct:wait_until(fun() -> outcomes(b) =:= [{t, {ok, 1}}] end, 45000).
+
+outcome_outlasts_a_slow_store(_Config) ->
+    start(#{store_ms => 2000}),
+    ok = act(a, ?ONCE),
+    {Worker, a, _} = received(started),
+    holt_ct_writer:hold(),
+    Worker ! fun() -> done end,
+    await_exit(holt_ct_writer:held()),
+    holt_ct_writer:release_all(),
+    wait_until(fun() -> outcomes(a) =/= [] orelse starts() =/= [] end),
+    ?assertEqual({[{t, {ok, done}}], []}, {outcomes(a), starts()}).
 
 outage_uses_no_attempt(_Config) ->
     start(#{}),
@@ -361,26 +389,11 @@ bad_task_stores_nothing(_Config) ->
 %% The row is that of a node which was lost in the first attempt of `t' and the last of `u'.
 stored_row_keeps_its_format(_Config) ->
     start(#{}),
-    Task = #{
-        at => 1,
-        stage => {running, 1},
-        mark => <<0:128>>,
-        call => term_to_binary({erlang, abs, [-1]}),
-        attempts => 3,
-        timeout => infinity,
-        context => [],
-        metadata => none,
-        failures => 0,
-        delays => 0
-    },
+    Task = stored_task({running, 1}),
     Finished = Task#{stage := {finished, term_to_binary({ok, 2})}, call := <<>>},
-    Tasks = #{t => Task, u => Task#{failures := 2}, v => Finished},
-    Body = term_to_binary({{1, #{}, none, #{}, 0}, <<>>, Tasks}),
-    Key = holt_entity_key:encode(a),
-    {ok, Token, none} = in_store(acquire, [Key, none]),
-    {ok, _} = in_store(save, [Key, Token, <<"holt", 2, (erlang:crc32(Body)):32, Body/binary>>, 1]),
+    store_tasks(a, #{t => Task, u => Task#{failures := 2}, v => Finished}),
     await_equal([{t, {ok, 1}}, {u, {error, node_lost}}, {v, {ok, 2}}], fun() -> outcomes(a) end),
-    ?assertMatch({ok, <<"holt", 1, _/binary>>}, in_store(peek, [Key])).
+    ?assertMatch({ok, <<"holt", 1, _/binary>>}, in_store(peek, [holt_entity_key:encode(a)])).
 
 %%--------------------------------------------------------------------
 %% Helpers
@@ -408,6 +421,32 @@ leave_task(Id) ->
     {_Worker, Id, RequestId} = received(started),
     ok = holt_entity:stop(?E, Id),
     RequestId.
+
+stored_task(Stage) ->
+    #{
+        at => 1,
+        stage => Stage,
+        mark => <<0:128>>,
+        call => term_to_binary({erlang, abs, [-1]}),
+        attempts => 3,
+        timeout => infinity,
+        context => [],
+        metadata => none,
+        failures => 0,
+        delays => 0
+    }.
+
+store_tasks(Id, Tasks) ->
+    Body = term_to_binary({{1, #{}, none, #{}, 0}, <<>>, Tasks}),
+    Key = holt_entity_key:encode(Id),
+    {ok, Token, none} = in_store(acquire, [Key, none]),
+    {ok, _} = in_store(save, [Key, Token, <<"holt", 2, (erlang:crc32(Body)):32, Body/binary>>, 1]).
+
+await_sweeps(Count) ->
+    Sweep = {holt_alarm_table, swept, 2},
+    1 = erlang:trace_pattern(Sweep, true, [call_count]),
+    wait_until(fun() -> element(2, erlang:trace_info(Sweep, call_count)) >= Count end),
+    1 = erlang:trace_pattern(Sweep, false, [call_count]).
 
 starts() ->
     [Start || {started, Start} <- element(2, process_info(self(), messages))].

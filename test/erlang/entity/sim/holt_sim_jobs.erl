@@ -2,7 +2,7 @@
 %% @doc The rules about when a writer repeats a job, and when it may fail one.
 -module(holt_sim_jobs).
 
--export([event/1, starts/2, acknowledged/3]).
+-export([event/1, stepped/2, starts/2, acknowledged/3]).
 
 -import(holt_sim, [fetch/2, update/3]).
 
@@ -10,6 +10,9 @@
 
 %% A job fails this long before its time is up, so that its callers learn why.
 -define(EARLY_MS, 400).
+
+%% Only the write of a task's outcome, and a wait for the writes before it, have so much time.
+-define(OUTCOME_MS, 300000).
 
 %% Notes until when each load or write is worth trying.
 event({submit, _Copy, _, _, #job{operation = Operation}}) when
@@ -23,12 +26,28 @@ event({cancel, Copy}) ->
 event(_Other) ->
     ok.
 
+%% No time limit of a statement fails a write on which an outcome depends, whether that write is in
+%% the statement or behind it.  Only PostgreSQL is known to refuse a write that comes late.
+stepped({submit, Copy, _, _, #job{number = Number, until = Until}}, _Effects) ->
+    Until >= holt_sim:now() + ?OUTCOME_MS andalso put({outcome_job, Copy}, {Number, Until});
+stepped({timer, tick}, Effects) ->
+    [
+        ?ENSURE(Until - holt_sim:now() =< ?EARLY_MS, {outcome_timed_out, Copy})
+     || holt_sim:setting(store) =:= postgres,
+        {acknowledge, Copy, {Number, {error, _}, _}} <- Effects,
+        {Its, Until} <- [get({outcome_job, Copy})],
+        Its =< Number
+    ];
+stepped(_Event, _Effects) ->
+    ok.
+
 %% A write that is in doubt is repeated with its token, which the store accepts only once.
 starts(Copy, [_Key, Token | _]) ->
     put({is_started, Copy}, true),
     ?ENSURE(lists:member(erase({in_doubt, Copy}), [undefined, Token]), {token_changed, Copy}).
 
 acknowledged(Copy, Number, Result) ->
+    [erase({outcome_job, Copy}) || {Its, _} <- [get({outcome_job, Copy})], Its =< Number],
     WasStarted = Result =/= ok andalso erase({is_started, Copy}) =:= true,
     IsRefused = Result =:= overloaded orelse Result =:= {error, overloaded},
     ?ENSURE(not (IsRefused andalso WasStarted), {repeated_job_refused, Copy}),

@@ -48,7 +48,7 @@ profile(Type) ->
     case holt_sim:setting(store) of
         map -> Profile#profile{places = unlimited, is_batching = false};
         custom -> Profile;
-        postgres -> Profile#profile{table = table}
+        postgres -> Profile#profile{table = table, uses_up_tokens = true}
     end.
 
 abandon(Node) ->
@@ -61,6 +61,7 @@ step(Node, Event) ->
     holt_sim_jobs:event(Event),
     {Writer, Effects} = holt_writer_core:step(Event, holt_sim:now(), get({writer, Node})),
     put({writer, Node}, Writer),
+    holt_sim_jobs:stepped(Event, Effects),
     lists:foreach(fun(Effect) -> execute(Effect, Node) end, Effects).
 
 execute({start, Id, Copies, {trial, _Refusals}}, Node) ->
