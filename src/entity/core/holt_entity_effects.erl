@@ -73,14 +73,17 @@ new_run(Callback, Arguments, #machine{state = State, deferred = Deferred}) ->
         has_deferred = map_size(Deferred) > 0
     }.
 
-%% @doc Runs a callback, unless the store has just rejected its change.
+%% @doc Runs a callback, unless the store has just rejected its change, or it has just had the
+%% entity killed ({@link holt_writer_rejections}).
 -spec run(#run{}, For :: term(), #machine{}) -> #machine{}.
 run(#run{source = none} = Run, For, Machine) ->
     start_run(Run, For, Machine);
 run(#run{source = Source}, Request, #machine{rejection = {rejected, Source, Why}} = Machine) ->
     prepend([{fail, Why, Request}], Machine#machine{rejection = none});
+run(#run{source = Source, alarm = none} = Run, Request, Machine) ->
+    start_run(Run, Request#request{source = Source}, Machine);
 run(#run{source = Source} = Run, Request, Machine) ->
-    start_run(Run, Request#request{source = Source}, Machine).
+    start_run(Run, Request#request{source = Source}, add({announce, Source}, Machine)).
 
 -spec start_run(#run{}, For :: term(), #machine{}) -> #machine{}.
 start_run(Run, For, #machine{counter = Counter, effects = Effects} = Machine) ->

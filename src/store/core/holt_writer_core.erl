@@ -40,7 +40,8 @@
 -type event() ::
     {submit, entity(), #profile{}, Key :: binary(), #job{}}
     | {confirm, entity(), holt_writer_copy:waiter()}
-    | {cancel | exited, entity()}
+    | {announce, entity(), Source :: term()}
+    | {cancel | exited | killed, entity()}
     | {abandon, #profile{}}
     | {finished, statement_id(), results(), Duration :: integer()}
     | {timer, timer()}.
@@ -102,7 +103,7 @@ step(Event, Now, #writer{lanes = Before} = Writer) ->
 
 -spec event(event(), #writer{}) -> #writer{}.
 event({submit, Entity, Profile, Key, Job}, Writer) ->
-    Submit = fun(Copy) -> holt_writer_copy:submit(Job, Copy) end,
+    Submit = fun(Copy) -> holt_writer_copy:submit(Job, holt_writer_copy:announce(none, Copy)) end,
     update(Entity, Submit, admit(Entity, Profile, Key, Writer));
 event({confirm, Entity, Waiter}, #writer{now = Now} = Writer) ->
     Until = Now + ?CONFIRM_MS,
@@ -110,6 +111,16 @@ event({confirm, Entity, Waiter}, #writer{now = Now} = Writer) ->
     update(Entity, fun(Copy) -> holt_writer_copy:submit(Job, Copy) end, Writer);
 event({cancel, Entity}, Writer) ->
     update(Entity, fun holt_writer_copy:cancel/1, Writer);
+event({announce, Entity, Source}, Writer) ->
+    update(Entity, fun(Copy) -> {[], holt_writer_copy:announce(Source, Copy)} end, Writer);
+event({killed, Entity}, #writer{copies = Copies} = Writer) when is_map_key(Entity, Copies) ->
+    Copy = map_get(Entity, Copies),
+    case holt_writer_copy:killed(Copy) of
+        none -> event({exited, Entity}, Writer);
+        Rejection -> event({exited, Entity}, remember(Rejection, Copy, Writer))
+    end;
+event({killed, _WithoutJobs}, Writer) ->
+    Writer;
 %% Its waiting job is dropped, since a late load would fence its successor.
 event({exited, Entity}, #writer{copies = Copies} = Writer) ->
     Writer#writer{copies = maps:remove(Entity, Copies)};

@@ -5,6 +5,10 @@
 %% The entity has run ahead of that write, so it has to stop.  Its successor gets the same cast,
 %% alarm or call again, and fails it as it would after a crash, without running the handler.  If a
 %% rejection is not remembered, the handler runs and the store rejects its change once more.
+%%
+%% The same goes for an alarm in whose handler the entity was killed, as by `max_heap_size'.  Only
+%% the successor can store its pause.  If that one loads before the writer has seen the exit, the
+%% handler runs once more.
 -module(holt_writer_rejections).
 
 -export([new/0, add/4, take/2]).

@@ -43,6 +43,7 @@ cases() ->
         job_outlasts_a_handler_that_empties_the_mailbox,
         failing_alarm_delays_no_other,
         restart_ends_the_pauses,
+        killed_handler_gets_a_growing_pause,
         alarms_of_one_time_run_at_successive_polls,
         failing_alarm_is_listed_while_it_waits,
         waiting_work_is_left_alone,
@@ -302,6 +303,30 @@ pause_of_another_alarm_is_ignored(_Config) ->
     end,
     ?assertEqual({9, {1, state, 5, #{{0, marks} => Marks}, 0}}, Open(5)),
     ?assertEqual({none, {1, state, none, #{}, 0}}, Open(none)).
+
+%% A call would run a due alarm first, and be killed with it.
+killed_handler_gets_a_growing_pause(Config) ->
+    start(#{poll_ms => ?HOUR}),
+    Me = self(),
+    Exhaust = fun(_State) ->
+        Me ! {handling, self()},
+        _ = process_flag(max_heap_size, #{size => 100000, error_logger => false}),
+        {noreply, #{list => lists:seq(1, 1000000)}}
+    end,
+    Failures = fun() ->
+        holt_entity_schedule:failures({named, big}, holt_ct_writer:row(Config, a))
+    end,
+    ok = call(a, {set, {on_alarm, big}, Exhaust}),
+    ok = act(a, {alarm, big, 100}),
+    Killed = {process, received(handling)},
+    Writer = whereis(holt_entity_store:writer(holt_ct_writer:store())),
+    wait_until(fun() -> not lists:member(Killed, element(2, process_info(Writer, monitors))) end),
+    ?assertEqual(1, call(a, {add, n})),
+    ?assertEqual(1, Failures()),
+    ?assertMatch(#{attempts := 1, last_error := {outcome_unknown, killed}}, stuck({alarm, big})),
+    ok = gen_server:stop('holt.holt_ct_entity.entities'),
+    start(#{poll_ms => 20}),
+    wait_until(fun() -> Failures() >= 4 end).
 
 %% A deploy may have repaired the handler.
 restart_ends_the_pauses(_Config) ->

@@ -100,10 +100,12 @@ concluded(#result{id = Id} = Result, Copy, Effects) ->
             holt_sim_casts:accepted(Result, HasChanged, Copy)
     end.
 
-%% A store's error is that of the next request, which fails without its handler.
+%% A store's error or a kill is that of the next request, which fails without its handler.
 is_failure({failed, {store_error, _}}) -> false;
 is_failure({alarm_failed, _, {store_error, _}}) -> false;
 is_failure({alarm_paused, _, _, {store_error, _}, _}) -> false;
+is_failure({failed, {outcome_unknown, killed}}) -> false;
+is_failure({alarm_paused, _, _, {outcome_unknown, killed}, _}) -> false;
 is_failure({failed, _}) -> true;
 is_failure({alarm_paused, _, _, _, _}) -> true;
 is_failure(_Notice) -> false.

@@ -114,7 +114,10 @@ remove(Id, Reason) ->
     holt_sim_alarms:exits(Id),
     #copy{entity = Entity, node = Node} = erase({copy, Id}),
     update({copies, Entity}, [], fun(Copies) -> Copies -- [Id] end),
-    holt_sim_store:to_writer(Node, {exited, Id}),
+    case Reason of
+        killed -> holt_sim_pauses:killed(Id), holt_sim_store:to_writer(Node, {killed, Id});
+        _ -> holt_sim_store:to_writer(Node, {exited, Id})
+    end,
     holt_sim_courier:sender_exited(Id),
     holt_sim_places:leave(Id),
     holt_sim_client:down(Id, Reason).
@@ -299,6 +302,10 @@ effect({store, #job{waiters = Waiters} = Job, Releases}, #copy{id = Id, node = N
     holt_sim_store:submit(Node, Id, Copy#copy.entity, Job#job{waiters = Released ++ Waiters});
 effect({release, Releases}, #copy{id = Id}) ->
     [holt_sim_courier:post(holt_sim_courier:find(Id, R), Event) || {_, Event} = R <- Releases];
+%% The handler may exceed the limit of its heap.
+effect({announce, Source}, #copy{id = Id, node = Node}) ->
+    holt_sim_store:to_writer(Node, {announce, Id, Source}),
+    holt_sim:is_troubled(crash) andalso at(0, Node, fun() -> kill([Id]) end);
 effect(cancel_load, #copy{id = Id, node = Node}) ->
     holt_sim_store:to_writer(Node, {cancel, Id});
 effect({reply, From, Reply}, _Copy) ->

@@ -2,7 +2,7 @@
 %% @doc The rules about the pause after an alarm or a stored cast has failed.
 -module(holt_sim_pauses).
 
--export([event/2, effect/2, rests/1, ends/2, has_failed/2, is_pause/2]).
+-export([event/2, effect/2, killed/1, rests/1, ends/2, has_failed/2, is_pause/2]).
 -export([courier_stepped/3, courier_waits/2]).
 
 -import(holt_sim, [fetch/2]).
@@ -45,10 +45,32 @@ event({stored, _, {loaded, Data, _}}, Copy) ->
 event(_Other, _Copy) ->
     ok.
 
+%% The next copy on that node pauses an alarm whose handler was killed, before it runs it again.
+%% The writer remembers one failure of an entity, which another copy's rejected write may replace.
+killed(Copy) ->
+    IsInHandler = get({running, Copy}) =/= undefined,
+    MayBeReplaced = lists:member(constraint, holt_sim:setting(faults)),
+    case get({last_run, Copy}) of
+        {alarm, Source} when IsInHandler, not MayBeReplaced -> put(killed_in(Copy), Source);
+        _ -> erase(killed_in(Copy))
+    end.
+
+killed_in(Copy) ->
+    {killed_in, node_of(Copy), entity_of(Copy)}.
+
+effect({store, #job{number = 1}, _}, Copy) ->
+    put({owes_pause, Copy}, erase(killed_in(Copy)));
+effect({run, #run{alarm = none}}, Copy) ->
+    put({last_run, Copy}, other);
+effect({run, #run{source = Source}}, Copy) ->
+    ?ENSURE(get({owes_pause, Copy}) =/= Source, {killed_alarm_without_pause, Copy}),
+    put({last_run, Copy}, {alarm, Source});
 effect({emit, {alarm_paused, {task, _}, _, _, #{backoff_ms := Ms, failures := Count}}}, Copy) ->
+    erase({owes_pause, Copy}),
     ?ENSURE(is_pause(Ms, Count - 1), {wrong_pause, task, Count}),
     put({has_unsaved_pause, Copy}, true);
 effect({emit, {alarm_paused, Key, At, _Why, #{backoff_ms := Ms, failures := Count}}}, Copy) ->
+    erase({owes_pause, Copy}),
     #state{alarms = #{Key := {At, Id}}} = holt_sim_states:of_copy(Copy),
     #pause{failures = Earlier} = maps:get(Id, pauses(Copy), #pause{}),
     ?ENSURE(is_pause(Ms, Earlier) andalso Count =:= Earlier + 1, {wrong_pause, Key, Count}),
