@@ -73,6 +73,27 @@ defmodule Holt.TaskNodesTest do
     assert outcome(new, 1) == {:ok, :finished}
   end
 
+  # No poll wakes the entity before the new node has joined.
+  @tag :extended
+  test "a node that joins after such a stop learns of it from a member", context do
+    type = :holt_entity.child_spec(Tasks, %{store: Lab.Changes.store(), poll_ms: 3_600_000})
+    cluster = Lab.cluster(1, children: [hd(context.children), type])
+    [old] = Lab.ready(cluster.nodes, [Tasks])
+    :ok = call(old, 1, {:set, waiting(context)})
+    Lab.await(fn -> runs(context) != [] end)
+    [_, witness] = Lab.ready([old, Test.add_node(cluster)], [Tasks])
+
+    {:ok, _} = :holt_ct_postgres.sql(context.db, "ALTER TABLE holt_store RENAME TO away")
+    :ok = Test.shutdown(old)
+    {:ok, _} = :holt_ct_postgres.sql(context.db, "ALTER TABLE away RENAME TO holt_store")
+
+    [_, new] = Lab.ready([witness, Test.add_node(cluster)], [Tasks])
+    Lab.set(new, :finish, true)
+    :ok = Test.call(witness, Holt.Supervisor, :drain, [Tasks])
+    assert call(new, 1, :node) == new
+    assert outcome(new, 1) == {:ok, :finished}
+  end
+
   # The reply comes after the task's 14 s, and after the 5 s more that a hung entity gets.
   @tag :extended
   test "a call that is deferred while a drain waits for a task gets its full time", context do
