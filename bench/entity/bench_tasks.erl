@@ -12,6 +12,7 @@
 -define(CALLERS, 50).
 -define(TURNS, 20).
 -define(WAIT_MS, 120000).
+-define(SILENCE_MS, 1000).
 
 -type work() :: task | save | {read, idle | busy} | {plain, get | add}.
 -type state() :: {set | done, Changes :: non_neg_integer()}.
@@ -140,19 +141,33 @@ await_running(Count, Tasks) ->
 
 finish_all(Tasks) ->
     maps:foreach(fun(_Id, Task) -> Task ! finish end, Tasks),
-    await_done(Tasks).
+    await_done(Tasks, ?WAIT_MS).
 
-%% A task runs again if the store has failed to save its outcome.
-await_done(Tasks) when map_size(Tasks) =:= 0 ->
+%% A task runs again if its entity has stopped.  A write that has timed out may have stored the
+%% outcome all the same, and no `after_save/1' reports that.  So the rows are read after a silence.
+await_done(Tasks, _Ms) when map_size(Tasks) =:= 0 ->
     ok;
-await_done(Tasks) ->
+await_done(Tasks, Ms) when Ms =< 0 ->
+    error({unfinished, map_size(Tasks)});
+await_done(Tasks, Ms) ->
     receive
         {done, Id} ->
-            await_done(maps:remove(Id, Tasks));
+            await_done(maps:remove(Id, Tasks), ?WAIT_MS);
         {running, {_Id, Repeated}} ->
             Repeated ! finish,
-            await_done(Tasks)
-    after ?WAIT_MS -> error({unfinished, map_size(Tasks)})
+            await_done(Tasks, ?WAIT_MS)
+    after ?SILENCE_MS ->
+        await_done(maps:filter(fun(Id, _Task) -> not is_done(Id) end, Tasks), Ms - ?SILENCE_MS)
+    end.
+
+%% An active entity reports by itself.
+is_done(Id) ->
+    IsPassive = holt_entity:whereis(?MODULE, Id) =:= undefined,
+    try IsPassive andalso holt_entity:peek(?MODULE, Id) of
+        {ok, {done, _Changes}} -> true;
+        _ActiveOrUnfinished -> false
+    catch
+        exit:_StoreIsSlow -> false
     end.
 
 memory() ->
