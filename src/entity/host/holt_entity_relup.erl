@@ -47,7 +47,7 @@ is_under_way(Config) ->
 %% caller that is an entity of this type.
 -spec postpones(Request :: term(), config()) -> boolean().
 postpones({holt_entity, {call, _}, none, _, _, _, Chain, _}, Config) ->
-    is_under_way(Config) andalso
+    is_tuple(status(Config)) andalso
         not lists:any(fun({{Type, _}, _}) -> Type =:= map_get(name, Config) end, Chain);
 postpones(_Request, _Config) ->
     false.
@@ -61,10 +61,14 @@ note_generation(Config) ->
 %% @doc Returns whether the caller is an entity that has missed an upgrade.
 -spec is_behind(config()) -> boolean().
 is_behind(Config) ->
-    case get(?MODULE) of
-        undefined -> false;
-        Noted -> Noted < generation(Config)
+    case status(Config) of
+        0 -> false;
+        _UpgradedOrUnderWay -> has_missed(get(?MODULE), Config)
     end.
+
+-spec has_missed(Noted :: generation() | undefined, config()) -> boolean().
+has_missed(undefined, _Config) -> false;
+has_missed(Noted, Config) -> Noted < generation(Config).
 
 -spec generation(config()) -> generation().
 generation(Config) ->
