@@ -151,6 +151,8 @@ effect({emit, {discarded, {alarm, Key}}}, Copy) ->
     Discard = {repair, discard, holt_entity_repair:item(Key, At)},
     ?ENSURE(holt_sim_turns:operation(Copy) =:= Discard, {alarm_lost, Copy}),
     put({discarded, Copy}, {discard, Before, Before#state{key = holt_sim:id(), alarms = Others}});
+effect({run, #run{callback = fill}}, Copy) ->
+    put({fill_began_ms, Copy}, unix_ms(Copy));
 effect({exit, _}, Copy) ->
     HasShownAll = get({unshown, Copy}) =:= undefined orelse get({store_failed, Copy}) =:= true,
     ?ENSURE(HasShownAll, {stored_state_not_shown, Copy}),
@@ -187,10 +189,13 @@ stamp(Gathered, Copy) ->
             [{Result, Before, Stamp(After)} || {Result, Before, After} <- Gathered]
     end.
 
-%% Only a delete or an expiry removes a state.
+%% Only a delete or an expiry removes a state.  If the row has to stay, `fill' runs between the
+%% decision and the write, and the clock may step back meanwhile.
 clears(Number, Before, #{outbox := Outbox}, Copy) ->
+    Now = max(unix_ms(Copy), fetch({fill_began_ms, Copy}, 0)),
+    erase({fill_began_ms, Copy}),
     IsDeleted = lists:member(holt_sim_turns:operation(Copy), [delete, erase]),
-    ?ENSURE(IsDeleted orelse is_expired(Before, Outbox, unix_ms(Copy)), {state_removed, Copy}),
+    ?ENSURE(IsDeleted orelse is_expired(Before, Outbox, Now), {state_removed, Copy}),
     After = #state{key = holt_sim:id()},
     put({state, Copy}, After),
     carry(Copy, Number, {clear, Before, After}).
