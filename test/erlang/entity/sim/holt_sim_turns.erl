@@ -131,6 +131,9 @@ effect({reply, From, {ok, {running, AlarmMs, Id}, Id}}, Id) ->
     end;
 effect({timer, Ms}, Id) ->
     change(Id, fun(Copy) -> Copy#copy{timer_ms = holt_sim:now() + Ms} end);
+%% An alarm whose change the store has just rejected fails without its handler.
+effect({emit, {alarm_paused, unnamed, _At, _Why, _Figures}}, Id) ->
+    change(Id, fun(Copy) -> Copy#copy{has_yielded = true} end);
 effect({emit, {failed, _}}, Id) ->
     change(Id, fun(Copy) -> Copy#copy{has_failed = true} end);
 effect({exit, _Reason}, Id) ->
