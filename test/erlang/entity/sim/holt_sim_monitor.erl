@@ -12,8 +12,11 @@
 %% An entity that has not stopped by then is killed.
 -define(EVICT_MS, 10000).
 
+%% A node without the database takes entities while it is the last, and gives them up to a new one.
 start(Node) ->
     put({health, Node}, holt_store_health:new(holt_sim:now())),
+    Unable = [Peer || Peer <- holt_sim:nodes(), not is_able(Peer), holt_sim_entity:on(Peer) =/= []],
+    [evict(Peer) || holt_sim_sql:outage(Node) =:= none, Peer <- Unable],
     step(Node, timeout).
 
 %% The map has no monitor.
@@ -40,6 +43,9 @@ step(Node, Event) ->
 give_up(Node) ->
     holt_sim:trace("node ~p gives up", [Node]),
     ?ENSURE(holt_sim_sql:has_failed_alone(Node), {gave_up_without_cause, Node}),
+    evict(Node).
+
+evict(Node) ->
     put(members_changed_ms, holt_sim:now()),
     holt_sim_entity:shut_down(Node, [{move, 5000}]),
     Copies = holt_sim_entity:on(Node),
