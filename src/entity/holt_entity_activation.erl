@@ -110,7 +110,7 @@ choose(#{name := Type, supervisor := Sup} = Config, Id, Skipped, Deadline) ->
                 %% The only member that the strategy allows may have left early in its node's stop.
                 %% The request tries again.
                 {ok, Refusal} ->
-                    ok = holt_entity_host:ask_to_stay(Config),
+                    ok = ask_to_stay(Config),
                     Refusal;
                 timeout ->
                     {exit, timeout}
@@ -124,6 +124,15 @@ choose(#{name := Type, supervisor := Sup} = Config, Id, Skipped, Deadline) ->
         _BuiltIn ->
             Choose()
     end.
+
+%% Asks the members that have left early in their node's stop to take entities again.  They look
+%% like drained ones, whose hosts ignore this.
+-spec ask_to_stay(config()) -> ok.
+ask_to_stay(#{host := Host, supervisor := Sup}) ->
+    Members = holt_nif:children_members(Sup),
+    Nodes = [Node || is_list(Members), {{_, Node}, _Actor, 0, _Said} <- Members],
+    Ask = fun(Node) -> gen_server:cast({Host, Node}, stay) end,
+    lists:foreach(Ask, lists:filter(fun holt_remote:is_linked/1, Nodes)).
 
 %% @doc Returns the child that a placement strategy sees for an entity.
 -spec child(module(), Id :: term()) -> holt_child:child().
