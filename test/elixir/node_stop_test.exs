@@ -50,6 +50,21 @@ defmodule Holt.NodeStopTest do
   end
 
   @tag :extended
+  test "a herd for entities that are pinned to a drained node gives its host no work", context do
+    %{a: a, b: b} = context
+    boot([a, b], [{Second, distribution: Stopping.Placement}], [Second])
+    :ok = Test.call(a, Holt.Supervisor, :drain, [Second])
+    Lab.await(fn -> Test.call(b, Second, :call, [{:prefers, a}, :node]) == b end)
+    [casts, looks] = counted = [{:holt_entity_host, :handle_cast, 2}, {:holt_entity_host, :look, 1}]
+    for mfa <- counted, do: 1 = Test.call(a, :erlang, :trace_pattern, [mfa, true, [:call_count]])
+    count = fn mfa -> elem(Test.call(a, :erlang, :trace_info, [mfa, :call_count]), 1) end
+
+    for _ <- 1..200, do: Test.call(b, :erlang, :spawn, [Second, :call, [{:needs, a}, :node]])
+    Lab.await(fn -> count.(casts) >= 200 end)
+    assert count.(looks) < 20
+  end
+
+  @tag :extended
   test "an entity that leaves early serves the processes that stop before it", context do
     %{a: a, b: b, book: book} = context
     boot([a, b], [{Second, handoff_ms: 120_000}, Brake, First], [First, Second])

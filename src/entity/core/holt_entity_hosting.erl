@@ -31,7 +31,7 @@
 %% It also does so when it is asked to `stay', for an entity that may run on no other member.
 -module(holt_entity_hosting).
 
--export([new/1, step/3]).
+-export([new/1, has_left/1, step/3]).
 
 -export_type([hosting/0, view/0, gate/0, eviction/0, job/0, sync/0, event/0, effect/0]).
 
@@ -114,6 +114,11 @@
 -spec new(IsMonitored :: boolean()) -> hosting().
 new(IsMonitored) ->
     #hosting{has_database = not IsMonitored}.
+
+%% @doc Returns whether this member has left before its turn.  Otherwise `stay' changes nothing.
+-spec has_left(hosting()) -> boolean().
+has_left(#hosting{has_left = HasLeft}) ->
+    HasLeft.
 
 %% @doc The first event is a view.  After the effects `status' and `weight' the next one is, too.
 -spec step(event(), NowMs :: integer(), hosting()) -> {hosting(), [effect()]}.
