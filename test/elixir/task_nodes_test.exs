@@ -79,29 +79,24 @@ defmodule Holt.TaskNodesTest do
     type = :holt_entity.child_spec(Tasks, %{store: Lab.Changes.store(), poll_ms: 3_600_000})
     cluster = Lab.cluster(1, children: [hd(context.children), type])
     [old] = Lab.ready(cluster.nodes, [Tasks])
-    for id <- 1..3, do: :ok = call(old, id, {:set, waiting(context)})
-    Lab.await(fn -> length(runs(context)) == 3 end)
+    for id <- 1..30, do: :ok = call(old, id, {:set, waiting(context)})
+    Lab.await(fn -> length(runs(context)) == 30 end)
     [_, witness] = Lab.ready([old, Test.add_node(cluster)], [Tasks])
 
     {:ok, _} = :holt_ct_postgres.sql(context.db, "ALTER TABLE holt_store RENAME TO away")
     :ok = Test.shutdown(old)
     {:ok, _} = :holt_ct_postgres.sql(context.db, "ALTER TABLE away RENAME TO holt_store")
 
+    question = {:holt_entity_signers, :departed, 1}
+    1 = Test.call(witness, :erlang, :trace_pattern, [question, true, [:call_count]])
     [_, new] = Lab.ready([witness, Test.add_node(cluster)], [Tasks])
     Lab.set(new, :finish, true)
     :ok = Test.call(witness, Holt.Supervisor, :drain, [Tasks])
-    assert call(new, 1, :node) == new
-    assert outcome(new, 1) == {:ok, :finished}
-
-    question = {:holt_entity_signers, :departed, 1}
-    1 = Test.call(witness, :erlang, :trace_pattern, [question, true, [:call_count]])
-
-    for id <- 2..3 do
-      assert call(new, id, :node) == new
-      assert outcome(new, id) == {:ok, :finished}
-    end
-
-    assert Test.call(witness, :erlang, :trace_info, [question, :call_count]) == {:call_count, 0}
+    herd = for id <- 1..29, do: Task.async(fn -> call(new, id, :node) end)
+    assert Enum.uniq(Task.await_many(herd, 60_000)) == [new]
+    assert call(new, 30, :node) == new
+    for id <- 1..30, do: assert(outcome(new, id) == {:ok, :finished})
+    assert Test.call(witness, :erlang, :trace_info, [question, :call_count]) == {:call_count, 1}
   end
 
   # The reply comes after the task's 14 s, and after the 5 s more that a hung entity gets.
