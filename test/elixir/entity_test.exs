@@ -94,6 +94,25 @@ defmodule Holt.EntityTest do
     end
   end
 
+  defmodule Naming do
+    def query(_sql, _parameters, options), do: options[:cache_statement]
+  end
+
+  test "each statement gets a name of its own, without using up a time slice" do
+    facts = :atomics.new(1, [])
+    statements = Enum.uniq(Map.values(:holt_postgres_sql.statements("holt_store")))
+    sized = Enum.map(statements, &:holt_postgres_facts.with_size(&1, facts))
+    name = &Holt.Store.Postgres.query(Naming, 5000, &1, [])
+    assert Enum.uniq_by(sized, name) == sized
+
+    longest = Enum.max_by(sized, &byte_size/1)
+    :erlang.garbage_collect()
+    {_, before} = Process.info(self(), :reductions)
+    assert "holt_" <> _ = name.(longest)
+    {_, later} = Process.info(self(), :reductions)
+    assert later - before < 4000
+  end
+
   test "the reference's Erlang module runs" do
     [%{code: module}] = blocks(@reference, "entity_module")
     [%{code: calls}] = blocks(@reference, "entity_calls")

@@ -124,9 +124,11 @@ defmodule Holt.Store.Postgres do
     [timeout: timeout, checkout_retries: 0] ++ cache(:holt_postgres_facts.without_size(sql))
   end
 
+  # `:erlang.md5/1` would give up the scheduler after each 100 bytes, which is slow on a busy node.
+  # If two statements get one name, the driver only prepares them more often.
   @spec cache(String.t() | :none) :: keyword()
   defp cache(:none), do: []
-  defp cache(sql), do: [cache_statement: "holt_" <> Base.encode16(:erlang.md5(sql))]
+  defp cache(sql), do: [cache_statement: "holt_#{:erlang.phash2(sql, 2 ** 32)}"]
 
   @impl true
   defdelegate acquire(handle, key, lease_ms), to: :holt_store_postgres
