@@ -12,6 +12,8 @@
 %% while nobody takes the messages no more than so many are sent: those left out are counted.
 -module(holt_bell).
 
+-compile({inline, [place/1]}).
+
 -export([new/2, forget/1, want/3, audience/2, is_current/2]).
 -export([taken/1, left_out/1, is_wanted/2, tell/4]).
 

@@ -6,6 +6,8 @@
 %% `retry', because a plain message could arrive just as its entity is passivated.
 -module(holt_target_entity).
 
+-compile({inline, [call_here/4]}).
+
 -behaviour(holt_target).
 
 -export([request/4, request/5, deliver/3, offer/3, return_ticket/2, abandon/2, await_exit/4]).
