@@ -67,7 +67,7 @@ queued_casts() ->
 cause(false, _Children) ->
     "the processes of the default instance to move, or for another handler of SIGTERM";
 cause(true, []) ->
-    "the prep_stop/1 or stop/1 of an application";
+    "the prep_stop/1 or stop/1 of an application, such as holt's last handovers and writes";
 cause(true, Children) ->
     list(fun describe/1, Children).
 

@@ -109,7 +109,9 @@ defmodule Holt.EntityDebugTest do
     assert %{kind: :alarm, message: :alarm, attempts: 1, last_error: {:crashed, _}} = stuck
     assert DateTime.compare(stuck.next_attempt, DateTime.utc_now()) == :gt
     assert Session.stuck() == []
-    assert ExUnit.CaptureIO.capture_io(&Holt.Cluster.overview/0) =~ "stored casts 0, alarms 2"
+
+    assert ExUnit.CaptureIO.capture_io(&Holt.Cluster.overview/0) =~
+             "stored casts 0, alarms and tasks 2"
 
     :ok = Lot.retry_cast(ref)
     eventually(fn -> match?([%{ref: ^ref, attempts: 2}, %{attempts: 1}], Lot.stuck()) end)

@@ -137,7 +137,7 @@ down(#{down := Down, counts := #{down := Total}}) ->
 
 -spec stuck(instance()) -> text().
 stuck(#{counts := #{stuck_casts := Casts, stuck_alarms := Alarms}}) when Casts + Alarms > 0 ->
-    io_lib:format("~n  stuck: stored casts ~b, alarms ~b~n", [Casts, Alarms]);
+    io_lib:format("~n  stuck: stored casts ~b, alarms and tasks ~b~n", [Casts, Alarms]);
 stuck(_Instance) ->
     [].
 
