@@ -119,7 +119,7 @@ HOLT_CLIENT_API const ei_x_buff *holt_self(const holt_client *client);
 HOLT_CLIENT_API void holt_set_timeout(holt_client *client, int timeout_ms);
 
 /* Returns a descriptor to poll for input.  Any function may buffer messages, so
- * call holt_receive() with a timeout of 0 until it fails before each poll. */
+ * before each poll, call holt_receive() with a timeout of 0 until it fails. */
 HOLT_CLIENT_API int holt_fd(const holt_client *client);
 
 /*--------------------------------------------------------------------
@@ -212,15 +212,18 @@ HOLT_CLIENT_API int holt_unwatch(holt_client *client, uint32_t watch);
  * Node}.  A request to a key of a names instance waits while its process moves
  * or restarts. */
 
+/* Sends a message.  It waits until the daemon or a relaying node has accepted
+ * the message, but not for the receiver. */
 HOLT_CLIENT_API int holt_send(holt_client *client, const char *registry,
                               const ei_x_buff *to, const ei_x_buff *message);
 
+/* Does the same with the request of a GenServer.cast. */
 HOLT_CLIENT_API int holt_cast(holt_client *client, const char *registry,
                               const ei_x_buff *to, const ei_x_buff *request);
 
 /* Calls a GenServer or another program.  After HOLT_CLIENT_EXITED, reply holds
- * the exit reason; it may be NULL.  Messages that arrive meanwhile are kept for
- * holt_receive(), and a late reply is discarded. */
+ * the exit reason.  Pass NULL if you need no reply.  Messages that arrive
+ * meanwhile are kept for holt_receive(), and a late reply is discarded. */
 HOLT_CLIENT_API int holt_call(holt_client *client, const char *registry,
                               const ei_x_buff *to, const ei_x_buff *request,
                               ei_x_buff *reply, int timeout_ms);
@@ -236,8 +239,8 @@ HOLT_CLIENT_API int holt_demonitor(holt_client *client, uint32_t monitor);
 /*--------------------------------------------------------------------
  * Entities; 0.6.0
  *
- * type is the instance of an entity type.  These functions need a BEAM node of
- * 0.6.0 or later that runs it, wait for one, and else fail with
+ * type is the instance of an entity type.  These functions wait for a BEAM node
+ * (0.6.0 or later) that runs the type.  If none appears in time, they return
  * HOLT_CLIENT_NOT_READY.
  *
  * The change may have been stored after HOLT_CLIENT_TIMEOUT, _OUTCOME_UNKNOWN,
