@@ -209,6 +209,10 @@ refusal_waits_for_evidence(Config) ->
     await_readiness(ok, New),
     ok = call(A, holt_ct_postgres, fault, [none]),
     await_readiness(refused_by(A), New),
+    #{host := Host} = call(A, holt_entity_config, find, [?E]),
+    await_equal(passed, fun() -> call(A, holt_store_status, verdict, [Host]) end),
+    %% If the newcomer was able to write for 5 s, A is out of service until it can write too.
+    ok = call(A, holt_ct_postgres, read_only, [false]),
     await_readiness(ok, A).
 
 probe_that_a_failover_has_lost_is_no_evidence(Config) ->
