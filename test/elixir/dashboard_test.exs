@@ -91,9 +91,14 @@ defmodule Holt.DashboardTest do
     :ok = Test.call(a, Mailer, :call, [2, {:forward, "<i>", {:hello, <<255>>}}])
     :ok = Test.call(a, Mailer, :call, [3, {:remind, :soon}])
 
-    Lab.await(fn -> length(stuck(open(a))) == 3 end)
+    # An attempt that waits behind the other sender's crash fails with `:receiver_restarts`.
+    Lab.await(fn ->
+      page = open(a)
+      Process.put(:page, page)
+      length(stuck(page)) == 3 and not Enum.any?(lines(page, "stuck"), &(&1 =~ "receiver_restarts"))
+    end)
 
-    page = open(a)
+    page = Process.delete(:page)
 
     assert [
              [~s(Lab.Mailer "<i>"), "Lab.Mailer 1", ":password", _, "0", hidden],
