@@ -3,7 +3,8 @@
 %% @doc Logs what a slow stop of the node is waiting for: after 10 s, 20 s, 40 s and so on.
 %%
 %% That may be any process of the user's.  A supervisor monitors the child that it is stopping, so
-%% the stop waits for the monitored children that are not such supervisors themselves.
+%% these monitors lead from the root of the stopping application to the cause.  No other process is
+%% examined: each has to be scheduled to answer, and on a busy node that could outlast SIGKILL.
 -module(holt_slow_stop).
 
 -include_lib("kernel/include/logger.hrl").
@@ -33,7 +34,7 @@ due_ms() ->
 look(Ms, DueMs) when Ms < DueMs ->
     ok;
 look(Ms, DueMs) ->
-    Children = [Child || Pid <- processes(), Child <- awaited(Pid), awaited(Child) =:= []],
+    Children = [Child || Root <- roots(), Child <- last_awaited(Root, [])],
     Cause = cause(holt_node_stop:is_stopping(), Children),
     %% If the stop has just moved on, the next look finds the cause.
     case Children =:= [] orelse lists:any(fun erlang:is_process_alive/1, Children) of
@@ -71,16 +72,43 @@ cause(true, []) ->
 cause(true, Children) ->
     list(fun describe/1, Children).
 
+%% The controller monitors the master of the application that it is stopping.  The master is linked
+%% to a helper, and the helper to the root supervisor.
+-spec roots() -> [pid()].
+roots() ->
+    Masters = monitored(whereis(application_controller)),
+    [Root || Master <- Masters, Helper <- linked(Master), Root <- linked(Helper)].
+
+%% A start function runs in its supervisor, and may have left a monitor of a process further up.
+-spec last_awaited(pid(), Above :: [pid()]) -> [pid()].
+last_awaited(Pid, Above) ->
+    Path = [Pid | Above],
+    Follow = fun(Child) ->
+        case last_awaited(Child, Path) of
+            [] -> [Child];
+            Below -> Below
+        end
+    end,
+    lists:flatmap(Follow, [Child || Child <- awaited(Pid), not lists:member(Child, Path)]).
+
 %% A supervisor that has nothing to do waits in `gen_server'.
 -spec awaited(pid()) -> [pid()].
 awaited(Pid) ->
     case info(Pid, current_function) of
         [{Module, _, _}] when Module =:= supervisor; Module =:= 'Elixir.DynamicSupervisor' ->
-            Monitors = lists:append(info(Pid, monitors)),
-            [Child || {process, Child} <- Monitors, is_pid(Child), node(Child) =:= node()];
+            monitored(Pid);
         _ ->
             []
     end.
+
+-spec monitored(pid() | undefined) -> [pid()].
+monitored(Pid) ->
+    Monitors = lists:append(info(Pid, monitors)),
+    [Other || {process, Other} <- Monitors, is_pid(Other), node(Other) =:= node()].
+
+-spec linked(pid()) -> [pid()].
+linked(Pid) ->
+    lists:filter(fun erlang:is_pid/1, lists:append(info(Pid, links))).
 
 -spec describe(pid()) -> unicode:chardata().
 describe(Pid) ->
@@ -132,8 +160,8 @@ list(Show, Items) ->
     lists:join(", ", lists:map(Show, Items)).
 
 %% Any of these processes may exit at any moment.
--spec info(pid() | port() | undefined, current_function | monitors | parent | registered_name) ->
-    [term()].
+-spec info(pid() | port() | undefined, Item) -> [term()] when
+    Item :: current_function | links | monitors | parent | registered_name.
 info(Pid, Item) when is_pid(Pid), node(Pid) =:= node() ->
     [Value || {_, Value} <- [process_info(Pid, Item)]];
 info(_GoneOrRemote, _Item) ->

@@ -211,6 +211,10 @@ defmodule Holt.NodeStopTest do
     :ok = Test.call(b, :sys, :suspend, [entity])
     sender = Test.call(a, :erlang, :spawn, [Stopping, :write_journal, []])
     held(book, {:cast, 5})
+    for _ <- 1..200, do: Test.call(a, :erlang, :spawn, [Process, :sleep, [:infinity]])
+    examined = {:holt_slow_stop, :awaited, 1}
+    {:module, _} = Test.call(a, :code, :ensure_loaded, [:holt_slow_stop])
+    1 = Test.call(a, :erlang, :trace_pattern, [examined, true, [:call_count]])
 
     stop(a)
 
@@ -220,6 +224,8 @@ defmodule Holt.NodeStopTest do
     end
 
     Lab.await(fn -> Lab.logs(book, "waiting for process Lab.Stopping.Brake") != [] end)
+    assert {:call_count, processes} = Test.call(a, :erlang, :trace_info, [examined, :call_count])
+    assert processes in 1..20
     Lab.await(fn -> Test.call(a, Lab.Delivery, :is_asleep, [sender]) end)
     :ok = Test.call(b, :sys, :resume, [entity])
     assert answer(book, Journal, 1) == Enum.to_list(1..10)
