@@ -40,7 +40,8 @@ stop_survivors(Tree) ->
 %% @doc Searches the node for the orphans of the tree.
 -spec orphans(tree()) -> [pid()].
 orphans(Tree) ->
-    Candidates = lists:filter(fun is_candidate/1, processes()),
+    Entities = [Pid || #{host := Host} <- holt_entity_config:hosted(), Pid <- held(whereis(Host))],
+    Candidates = lists:filter(fun is_candidate/1, processes() -- Entities),
     case orphans(Candidates, Tree) of
         %% An orphan may have exited between the look at its child and the look at itself.
         [] -> orphans(Candidates, Tree);
@@ -50,6 +51,17 @@ orphans(Tree) ->
 -spec orphans([pid()], tree()) -> [pid()].
 orphans(Pids, Tree) ->
     [Pid || Pid <- Pids, is_orphan(Pid, Tree)].
+
+%% An entity outlives its parent, and belongs to its host.  It would have to be scheduled to show
+%% its `$ancestors', which takes many seconds for all entities of a busy node.
+-spec held(Host :: pid() | undefined) -> [pid() | port()].
+held(undefined) ->
+    [];
+held(Host) ->
+    case process_info(Host, [links, parent]) of
+        [{links, Links}, {parent, Supervisor}] -> lists:delete(Supervisor, Links);
+        undefined -> []
+    end.
 
 %% Only a process that traps exits can be an orphan.  A keeper does, and is spawned by the caller of
 %% `start_child', but it belongs to its supervisor.

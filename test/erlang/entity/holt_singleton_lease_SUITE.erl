@@ -18,7 +18,7 @@ suite() ->
 
 all() ->
     [failing_nodes_back_off, the_tree_is_dead_at_the_release, failed_renewal_is_repeated] ++
-        holt_ct:extended([attempts_take_turns]).
+        holt_ct:extended([attempts_take_turns, stop_examines_no_entity]).
 
 failing_nodes_back_off(_Config) ->
     [A, B] = Nodes = cluster(2),
@@ -74,6 +74,22 @@ fail_one_renewal() ->
     holt_ct:wait_until(fun() -> seen(renewed) =/= [] end, 30000),
     ?assertEqual({[], []}, {ets:lookup(store, refusal), seen(alive_at_release)}),
     ?assertEqual(Pid, holt_singleton:whereis(job)).
+
+stop_examines_no_entity(_Config) ->
+    [Node] = cluster(1),
+    ok = call(Node, ?MODULE, stop_beside_entities, []).
+
+stop_beside_entities() ->
+    {ok, _} = holt_entity:start_link(holt_ct_entity, #{}),
+    Stop = fun() ->
+        Singleton = start(#{id => job, start => {gen_event, start_link, []}}, #{}, node()),
+        {ok, _} = holt_singleton:await(job, 10000),
+        gen_server:stop(Singleton)
+    end,
+    Alone = holt_ct_types:count_calls({holt_singleton_tree, is_orphan, 2}, Stop),
+    [#{} = holt_entity:call(holt_ct_entity, Id, get, 30000) || Id <- lists:seq(1, 500)],
+    Beside = holt_ct_types:count_calls({holt_singleton_tree, is_orphan, 2}, Stop),
+    ?assertMatch({X, Y} when X > 0 andalso Y < X + 100, {Alone, Beside}).
 
 attempts_take_turns(_Config) ->
     [Node] = cluster(1),
