@@ -108,9 +108,7 @@ defmodule Holt.SettlingTest do
   end
 
   test "a copy that the majority has ended saves nothing", %{nodes: [a, b, c] = nodes} do
-    keys = for n <- 1..20, do: {:child, {:ended, n}}
-    pids = start(a, keys, :plain)
-    [_ | _] = cut_off = for {key, pid} <- pids, node(pid) == c, do: key
+    cut_off = start_some_on(c, a, :ended)
     Netsplit.settle(nodes)
     split(nodes)
     Kinds.once([a, b], cut_off)
@@ -137,6 +135,18 @@ defmodule Holt.SettlingTest do
     for result <- Kinds.start(node, keys, Settling.options(how)), do: {:ok, _} = result
     for key <- keys, do: Lab.await(fn -> is_pid(whereis(node, key)) end)
     Map.new(keys, &{&1, whereis(node, &1)})
+  end
+
+  # Placement depends on the random node names, and passes over a node that seems to have frozen.
+  defp start_some_on(host, starter, name) do
+    hosted = fn -> for {{:child, {^name, _}} = key, _pid} <- Lab.alive([host]), do: key end
+
+    Lab.await(fn ->
+      start(starter, for(_ <- 1..20, do: {:child, {name, System.unique_integer()}}), :plain)
+      hosted.() != []
+    end)
+
+    hosted.()
   end
 
   defp save(node, keys) do
