@@ -36,6 +36,9 @@ end_per_testcase(_Case, _Config) ->
 children_are_independent(_Config) ->
     #{nodes := Nodes} = holt_test:start_cluster(3),
     _ = [ok = holt_test:call(Node, logger, set_primary_config, [level, none]) || Node <- Nodes],
+    %% OTP can raise `badfun' when several processes call a fun whose module is not loaded yet:
+    %% https://github.com/erlang/otp/issues/10205
+    _ = [{module, _} = holt_test:call(Node, code, ensure_loaded, [?MODULE]) || Node <- Nodes],
     First = number("SEED", 1),
     Count = number("SCENARIOS", holt_ct:extended(48, ?TOGETHER)),
     play_seeds(lists:seq(First, First + Count - 1), Nodes).
