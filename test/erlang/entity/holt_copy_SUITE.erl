@@ -381,6 +381,9 @@ copy_beside(Release, Config) ->
     ?assertEqual([], sql(Config, "SELECT key FROM new")),
     ?assertEqual([1], add(A, ?IDS)).
 
+large_rows_and_repeated_statements() ->
+    [{timetrap, {minutes, 5}}].
+
 large_rows_and_repeated_statements(Config) ->
     #{nodes := [A], cluster := Cluster} = cluster(1, children(holt_store_map, Config)),
     [1] = add(A, lists:seq(1, 2500)),
@@ -394,7 +397,7 @@ large_rows_and_repeated_statements(Config) ->
     end,
     ok = call(A, holt_ct_postgres, fault, [{through, Twice}]),
     kill(copy_until(verify, A, table(new))),
-    ?assertEqual({ok, #{?BANK => 0, ?E => 2500, ?LOT => 1}}, copy(A, table(new))),
+    ?assertEqual({ok, #{?BANK => 0, ?E => 2500, ?LOT => 1}}, long_copy(A, table(new))),
     ok = call(A, holt_ct_postgres, fault, [none]),
     New = boot(table(new), Cluster, Config),
     await_readiness(ok, New),
@@ -432,6 +435,15 @@ boot(Store, Cluster, Config) ->
 
 copy(Node, To) ->
     call(Node, holt_entity, copy_all, [?TYPES, #{to => To}]).
+
+%% p1_pgsql needs seconds to decode a page of large rows, and holt_test:call/4 waits for only 60 s.
+long_copy(Node, To) ->
+    Copy = fun() ->
+        ets:insert(?BANK, {copied, catch holt_entity:copy_all(?TYPES, #{to => To})})
+    end,
+    _Pid = call(Node, erlang, spawn, [Copy]),
+    holt_ct:wait_until(fun() -> call(Node, ets, member, [?BANK, copied]) end, 180000),
+    call(Node, ets, lookup_element, [?BANK, copied, 2]).
 
 reopen(Node) ->
     call(Node, holt_entity, reopen, [?TYPES]).
