@@ -5,7 +5,8 @@ defmodule Holt.SmallDeploysTest do
   @moduledoc "Repeated deploys of a whole application on one node and on two."
   use ExUnit.Case
 
-  @moduletag timeout: 600_000
+  # Each step of a deploy has its own deadline. Their sum depends on the other stages' load.
+  @moduletag timeout: :infinity
 
   test "on one node, no child stops as a duplicate or loses its state" do
     deploy(1, :holt_ct.extended(20, 2))
