@@ -29,6 +29,7 @@ all() ->
         reads_take_no_step_of_the_machine,
         lone_save_needs_no_collection_in_its_statement,
         large_entity_stays_awake_once_woken,
+        large_entity_with_garbage_hibernates,
         polls_read_a_signature_once,
         child_visits_no_instance_of_a_type,
         idle_types_are_not_woken,
@@ -218,10 +219,22 @@ large_entity_stays_awake_once_woken(_Config) ->
     ok = call(large, {set, items, items()}),
     wait_until(fun() -> hibernates(large) end),
     #{items := _} = call(large, get),
-    ok = call(large, {set, is_woken, true}),
     1 = call(small, {add, n}),
     wait_until(fun() -> hibernates(small) end),
     ?assertNot(hibernates(large)).
+
+%% One gets a large request that changes nothing, and the other drops its state.
+large_entity_with_garbage_hibernates(_Config) ->
+    start(#{idle_ms => infinity}),
+    Ids = [reads, saves],
+    [ok = call(Id, {set, items, items()}) || Id <- Ids],
+    wait_until(fun() -> lists:all(fun hibernates/1, Ids) end),
+    File = binary:copy(<<1>>, 1000000),
+    1000000 = call(reads, fun(_From, State) -> {reply, byte_size(File), State} end),
+    ok = call(saves, {set, items, []}),
+    holt_ct:wait_until(fun() -> lists:all(fun hibernates/1, Ids) end, 30000),
+    {binary, Held} = process_info(holt_entity:whereis(?E, reads), binary),
+    ?assertNot(lists:keymember(1000000, 2, Held)).
 
 %% Plain messages do not keep it awake.
 large_entity_hibernates_again_without_requests(Config) ->
