@@ -6,8 +6,6 @@ defmodule Holt.NodeStopTest do
   alias Lab.{Journal, Stopping}
   alias Lab.Stopping.{Brake, First, Second, Third}
 
-  @previous :holt_ct_release.previous()
-
   @moduletag timeout: 180_000
 
   setup do
@@ -78,6 +76,38 @@ defmodule Holt.NodeStopTest do
     go(poll)
     assert answer(book, Second, :defer) == :ok
     Lab.await(fn -> {:terminated, Second, :defer, :shutdown} in Lab.notes(book) end)
+  end
+
+  test "between turns, an entity that leaves early answers a remote caller", context do
+    %{a: a, b: b, book: book} = context
+    boot([a, b], [{Second, handoff_ms: 120_000}, Brake, First], [First, Second])
+    assert Test.call(a, Second, :call, [1, :node]) == a
+    poll = keep_busy(context, Second, :defer)
+
+    stop(a)
+    held(book, :brake)
+    Lab.await(fn -> {:terminated, Second, 1, :shutdown} in Lab.notes(book) end)
+    assert Test.call(b, Second, :call, [:defer, :node, 20_000]) == a
+    go(poll)
+    assert answer(book, Second, :defer) == :ok
+  end
+
+  @tag :extended
+  test "during a turn, an entity that leaves early holds back a remote caller", context do
+    %{a: a, b: b, book: book} = context
+    boot([a, b], for(type <- [Second, First], do: {type, handoff_ms: 120_000}), [First, Second])
+    assert Test.call(a, Second, :call, [1, :node]) == a
+    poll = keep_busy(context, Second, :defer)
+    handler = keep_busy(context, First, :hold)
+
+    stop(a)
+    Lab.await(fn -> {:terminated, Second, 1, :shutdown} in Lab.notes(book) end)
+    Test.call(a, Stopping, :note_returns, [[{:holt_entity_overlap, :holds, 3}]])
+    call = Task.async(fn -> Test.call(b, Second, :call, [:defer, :node, 50_000]) end)
+    Lab.await(fn -> Enum.count(returns(book, :holds), & &1) > 3 end)
+    go(poll)
+    assert Task.await(call, 60_000) == b
+    go(handler)
   end
 
   @tag :extended
@@ -231,9 +261,9 @@ defmodule Holt.NodeStopTest do
     assert answer(book, Journal, 1) == Enum.to_list(1..10)
   end
 
-  for release <- [:current, :previous] do
-    @args if release == :previous, do: :holt_ct_release.args(@previous), else: []
-    @missing release == :previous && :holt_ct_release.missing(@previous)
+  for release <- [:current | :holt_ct_release.rolling()] do
+    @args if release == :current, do: [], else: :holt_ct_release.args(release)
+    @missing release != :current && :holt_ct_release.missing(release)
 
     @tag extended: true, skip: @missing
     test "casts that a #{release} heir returns go before the later ones", context do
