@@ -41,11 +41,9 @@ ask_ms(#{side := Side, state := State}) ->
         _ -> ?ASK_MS
     end.
 
-%% The rows of an incomplete copy do not count.  A copy marks the table before its first row, and
-%% may have done so since the last survey, so another one follows the look at the rows.
+%% The rows of an incomplete copy do not count, nor do those that a copy has moved.  It may have
+%% marked the store since the last survey, so another one follows the look at the rows.
 -spec have_rows([subscriber(), ...]) -> [holt_store_mix:rows()].
-have_rows([#{side := map} | _] = Group) ->
-    [unknown || _ <- Group];
 have_rows(Group) ->
     Found = each(fun(#{store := Store}) -> holt_store_stance:has_rows(Store) end, Group, unknown),
     Judge = fun

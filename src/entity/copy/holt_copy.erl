@@ -36,14 +36,15 @@ run(Types, Options) ->
 %% @doc Opens the types' own stores, if a copy has left them moved, or verified but not opened.
 %%
 %% No member serves from such a store, so one that does has another.  A node that connects later is
-%% for the store check to judge.  If that refuses the reopened store, a repeat ends the refusal.
+%% for the store check to judge.  If that refuses the reopened store, a repeat ends the refusal.  A
+%% map that a database has refused is readmitted in the same way, although no copy has marked it.
 -spec reopen(Types :: term()) -> ok | {error, holt_entity:not_copied()} | {invalid, term()}.
 reopen(Types) ->
     try
         Swaps = lists:flatmap(fun reopening/1, configs(Types)),
         Closed = [Type || {Type, _Store, _Old, _New} <- Swaps],
         ok = on_members(check_unused, Closed),
-        _ = [swap(source, Type, Store, Old, New) || {Type, Store, Old, New} <- Swaps],
+        _ = [swap(source, Type, Store, Old, New) || {Type, Store, Old, New} <- Swaps, Old =/= New],
         ok = on_members(readmit, Closed),
         holt_copy_members:refresh(Types)
     catch
@@ -60,6 +61,7 @@ reopening(#{name := Type} = Config) ->
         {{moved, Copy}, _} -> [{Type, Store, Mark, {reopened, Copy}}];
         {{verified, Copy}, _} -> [{Type, Store, Mark, {copied, Copy}}];
         {{reopened, _}, _} -> [{Type, Store, Mark, Mark} || is_refused(Type)];
+        {none, _} -> [{Type, Store, Mark, Mark} || is_refused_map(Type)];
         {_, none} -> [];
         {_, copying} -> fail({other_copy, Type});
         {_, incomplete} -> fail({source_incomplete, Type})
@@ -67,8 +69,19 @@ reopening(#{name := Type} = Config) ->
 
 -spec is_refused(module()) -> boolean().
 is_refused(Type) ->
+    last_verdict(Type) =/= passed.
+
+-spec is_refused_map(module()) -> boolean().
+is_refused_map(Type) ->
+    case last_verdict(Type) of
+        {refused, {peer_has_database, _Node}} -> true;
+        _Other -> false
+    end.
+
+-spec last_verdict(module()) -> holt_store_lineage:verdict().
+last_verdict(Type) ->
     #{host := Host} = holt_entity_config:find(Type),
-    holt_store_server:last_verdict(Host) =/= passed.
+    holt_store_server:last_verdict(Host).
 
 %%--------------------------------------------------------------------
 %% The arguments

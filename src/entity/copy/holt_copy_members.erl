@@ -126,6 +126,8 @@ on_host(check_unused, {refused, Why}, _Config) when Why =/= copying, Why =/= not
     ok;
 on_host(check_unused, _ServingOrAboutTo, _Config) ->
     {error, {serving_members, [node()]}};
+on_host(readmit, {refused, {peer_has_database, _Node}}, #{host := Host}) ->
+    holt_store_server:inform(Host, readmit);
 on_host(readmit, _Verdict, #{host := Host, store := Store}) ->
     case holt_entity_store:has(mark, Store) andalso holt_copy_marks:read(Store) of
         {ok, {reopened, _Copy}} ->

@@ -202,6 +202,10 @@ next(#state{own = Own, tried = Tried} = State) ->
 mixed(#state{peers = Peers}) ->
     [Node || {Node, mixed} <- maps:to_list(Peers)].
 
+-spec silent(state()) -> [node()].
+silent(#state{peers = Peers}) ->
+    [Node || {Node, silent} <- maps:to_list(Peers)].
+
 %% Neither rows nor stances are announced, so they are read again for as long as they matter.
 -spec is_contested(state()) -> boolean().
 is_contested(#state{phase = prevailing}) -> false;
@@ -224,8 +228,8 @@ promote_or_idle(_State) ->
     idle.
 
 -spec lacks_evidence(state()) -> boolean().
-lacks_evidence(#state{peers = Peers} = State) ->
-    elders(State) =/= [] orelse lists:member(silent, maps:values(Peers)).
+lacks_evidence(State) ->
+    elders(State) =/= [] orelse silent(State) =/= [].
 
 %% @doc Returns after which time an idle state needs the event `retry'.
 -spec retry_ms(state()) -> timeout().
@@ -279,7 +283,7 @@ event({weighed, HasRows, Stances}, #state{side = Side, phase = Before} = State) 
     Phase =
         case Side of
             database -> holt_store_mix:of_database(Before, HasRows, Stances);
-            map -> holt_store_mix:of_map(Before, Stances)
+            map -> holt_store_mix:of_map(Before, unless_silent(HasRows, State), Stances)
         end,
     Mixed = [Node || {Node, _Stance} <- Stances],
     State#state{
@@ -320,13 +324,20 @@ event(readmit, State) ->
     State;
 event(retry, #state{table = Table, needs_survey = Need, peers = Peers} = State) ->
     Closed = closed_maps(State),
-    Silent = [Node || {Node, silent} <- maps:to_list(Peers)],
     State#state{
         needs_survey = Need =/= false orelse Table =/= ok orelse Closed =/= [],
         needs_weighing = is_contested(State),
-        peers = maps:without(Closed ++ Silent, Peers),
+        peers = maps:without(Closed ++ silent(State), Peers),
         tried = []
     }.
+
+%% A peer that has not said which kind of store it has may have the database.
+-spec unless_silent(holt_store_mix:rows(), state()) -> holt_store_mix:rows().
+unless_silent(HasStates, State) ->
+    case silent(State) of
+        [] -> HasStates;
+        [_ | _] -> unknown
+    end.
 
 -spec hear({node(), standing()}, state()) -> state().
 hear({_Node, mixed}, #state{phase = serving} = State) ->

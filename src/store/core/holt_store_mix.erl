@@ -12,19 +12,23 @@
 %%
 %% Before it serves, a node publishes that intent (`claiming' or `waiting') and then reads the other
 %% side once more.  So of two nodes that are about to serve, one sees the other.
+%%
+%% A refused map with states serves them again once the database's nodes have gone, as after a
+%% rollback: it has the only copy of those states.  An empty one has nothing to offer, and would
+%% only hide the database's rows, so it stays refused.
 -module(holt_store_mix).
 
--export([of_database/3, of_map/2, database_stance/2, map_stance/3]).
+-export([of_database/3, of_map/3, database_stance/2, map_stance/3]).
 
 -export_type([side/0, phase/0, stance/0, rows/0]).
 
 -type side() :: map | database.
 %% Only `serving' and `prevailing' serve.  A database is `prevailing' once it has seen its rows.  A
-%% map that has `yielded' resumes when the claim ends, but a refusal outlasts its peer.
+%% map that has `yielded' resumes when the claim ends.
 -type phase() :: waiting | claiming | serving | prevailing | {yielded | refused, To :: node()}.
 %% `has_rows' includes a database that may have rows by now.
 -type stance() :: has_rows | silent | claims | waits | is_refused | hosts | starts | has_stopped.
-%% `unknown': the database does not answer, or cannot serve the type.
+%% `unknown': the store does not answer, or cannot serve the type.
 -type rows() :: boolean() | unknown.
 -type stances() :: [{node(), stance()}].
 
@@ -46,11 +50,13 @@ of_database(Phase, HasRows, Maps) ->
     end.
 
 %% @doc Returns the next phase of a node with the map.
--spec of_map(phase(), OfDatabases :: stances()) -> phase().
-of_map(Phase, Databases) ->
-    case {Phase, first([has_rows, claims, silent, is_refused], Databases)} of
+-spec of_map(phase(), rows(), OfDatabases :: stances()) -> phase().
+of_map(Phase, HasStates, Databases) ->
+    case {Phase, first([has_rows, claims, silent, waits, is_refused], Databases)} of
         {_, {Node, has_rows}} -> refuse(Node, Phase, Databases);
         {{refused, Node}, {Node, is_refused}} -> waiting;
+        {{refused, _}, {_, is_refused}} when HasStates =:= true -> waiting;
+        {{refused, _}, none} when HasStates =:= true -> waiting;
         {{refused, _}, _} -> Phase;
         {_, {Node, claims}} -> {yielded, Node};
         {_, {_, silent}} -> Phase;

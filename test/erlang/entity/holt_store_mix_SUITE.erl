@@ -17,14 +17,19 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 all() ->
-    [empty_database_is_refused, empty_map_gives_way, database_beside_the_previous_release] ++
-        holt_ct:extended([
+    [
+        empty_database_is_refused,
+        empty_map_gives_way,
+        map_serves_again_after_a_canary
+        | holt_ct:extended([
+            database_beside_0_7,
             database_with_rows_beats_the_maps,
             database_that_is_down_does_not_stall_the_map,
-            map_beside_the_previous_release,
+            map_beside_0_7,
             unchecked_nodes_are_admitted,
             another_file_is_refused_with_its_fix
-        ]).
+        ])
+    ].
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 
@@ -32,7 +37,7 @@ end_per_suite(Config) -> holt_ct_postgres:stop(proplists:get_value(db, Config)).
 
 init_per_testcase(Case, Config) ->
     sql(Config, "DELETE FROM holt_store"),
-    case lists:suffix("release", atom_to_list(Case)) andalso holt_ct_release:missing("0.7.0") of
+    case lists:suffix("0_7", atom_to_list(Case)) andalso holt_ct_release:missing("0.7.0") of
         false -> Config;
         Reason -> {skip, Reason}
     end.
@@ -80,6 +85,30 @@ database_with_rows_beats_the_maps(Config) ->
     ?assertEqual([4], add(Newer, ?IDS)),
     await_refusal({peer_has_database, New}, Newer).
 
+%% The canary has rows of both types, and the map has states of one.
+map_serves_again_after_a_canary(Config) ->
+    #{nodes := [A | _] = Old, cluster := Cluster} = cluster(2, spare(#{}) ++ [type(#{})]),
+    fill(A),
+    Children = database(Config) ++ spare(postgres()),
+    Canary = holt_test:add_node(Cluster, #{children => Children, connect => false}),
+    [1 = call(Canary, holt_entity, call, [Type, probe, {add, n}]) || Type <- [?E, spare]],
+    [true = call(Canary, net_kernel, connect_node, [Node]) || Node <- Old],
+    AwaitRefused = fun(Types) ->
+        Reasons = [{no_store, Type, {peer_has_database, Canary}} || Type <- Types],
+        NotReady = fun(Node) -> lists:sort(call(Node, holt_entity_host, not_ready, [])) end,
+        holt_ct:await_equal([Reasons, Reasons], fun() -> lists:map(NotReady, Old) end)
+    end,
+    AwaitRefused([?E, spare]),
+    await_problem("to keep them, stop the nodes with the database", A),
+    ?assertEqual({error, {serving_members, [Canary]}}, call(A, holt_entity, reopen, [[spare]])),
+
+    ok = holt_test:shutdown(Canary),
+    AwaitRefused([spare]),
+    ?assertEqual([2], add(A, ?IDS)),
+    ?assertEqual(ok, call(A, holt_entity, reopen, [[?E, spare]])),
+    [await_readiness(ok, Node) || Node <- Old],
+    ?assertEqual(1, call(A, holt_entity, call, [spare, probe, {add, n}])).
+
 database_that_is_down_does_not_stall_the_map(Config) ->
     #{nodes := [Old], cluster := Cluster} = cluster(1, [type(#{})]),
     fill(Old),
@@ -89,7 +118,7 @@ database_that_is_down_does_not_stall_the_map(Config) ->
     {ok, _} = call(New, supervisor, start_child, [holt_test_app, pool(Config)]),
     await_refusal({peer_has_map, Old}, New).
 
-database_beside_the_previous_release(Config) ->
+database_beside_0_7(Config) ->
     Options = #{children => [type(#{})], args => holt_ct_release:args("0.7.0")},
     #{nodes := [Old]} = Cluster = holt_test:start_cluster(1, Options),
     fill(Old),
@@ -98,7 +127,7 @@ database_beside_the_previous_release(Config) ->
     await_refusal({peer_has_map, Old}, New),
     await_readiness(ok, Old).
 
-map_beside_the_previous_release(Config) ->
+map_beside_0_7(Config) ->
     #{nodes := [Map], cluster := Cluster} = cluster(1, [type(#{})]),
     fill(Map),
     Options = #{children => database(Config), args => holt_ct_release:args("0.7.0")},

@@ -38,6 +38,31 @@ database_with_rows_beats_all_maps_test_() ->
         assert_winner(database, settle(run(Start, fun(_World) -> ok end)))
     end).
 
+%% The nodes with the database leave one by one.  Some of the maps are empty.
+refused_map_serves_its_states_once_the_databases_have_gone_test_() ->
+    seeds(fun() ->
+        Start = (map_with_states())#world{has_rows = true},
+        Refused = settle(run(Start, fun(_World) -> ok end)),
+        Rule = fun(#world{nodes = Nodes} = World) ->
+            MayServe = [
+                Name
+             || named(database, World) =:= [],
+                {Name, #node{has_states = true}} <- maps:to_list(Nodes)
+            ],
+            ?assertEqual([], serving(map, World) -- MayServe),
+            MayServe
+        end,
+        Leave = fun(Name, World) -> steps(200, fun disturb/1, Rule, stop(Name, World)) end,
+        Left = settle(lists:foldl(Leave, Refused, named(database, Refused))),
+        ?assertMatch([1 | _], Rule(Left)),
+        ?assertEqual(Rule(Left), serving(map, Left))
+    end).
+
+moved_map_stays_refused_once_the_database_has_gone_test() ->
+    Refused = settle(boot(database, (map_with_states())#world{has_rows = true})),
+    Unnoticed = Refused#world{marks = #{map => moved}},
+    ?assertEqual([], serving(map, settle(stop(2, Unnoticed)))).
+
 database_is_not_interrupted_by_new_maps_test_() ->
     seeds(fun() ->
         Rule = fun(World) ->
@@ -105,18 +130,27 @@ mark(Marks, World) ->
 %% Writes are rare, so that many runs have an empty map at the takeover.
 run(Start, Rule) ->
     Actions = [activate, activate, passivate, retry, retry, retry | lists:duplicate(14, work)],
-    Step = fun(_, World) ->
-        ok = Rule(World),
+    Step = fun(World) ->
         Name = pick(maps:keys(World#world.nodes)),
         case rand:uniform(40) of
             1 -> act(write, Name, World);
             _ -> act(pick(Actions), Name, World)
         end
     end,
-    Join = fun(Side, World) ->
-        lists:foldl(Step, boot(Side, World), lists:seq(1, pick([2, 30, 200])))
-    end,
+    Join = fun(Side, World) -> steps(pick([2, 30, 200]), Step, Rule, boot(Side, World)) end,
     lists:foldl(Join, Start, [pick([map, database]), database, map, pick([map, database])]).
+
+steps(0, _Step, _Rule, World) ->
+    World;
+steps(Count, Step, Rule, World) ->
+    Rule(World),
+    steps(Count - 1, Step, Rule, Step(World)).
+
+%% A node asks a peer again after its announcement, and all of them after its own restart.
+disturb(#world{nodes = Nodes} = World) ->
+    [Name, Peer] = [pick(maps:keys(Nodes)) || _ <- [name, peer]],
+    Rare = pick([restart, {inform, {forget, Peer}}]),
+    act(pick([Rare, retry, retry | lists:duplicate(7, work)]), Name, World).
 
 settle(World) ->
     Round = [passivate, retry | lists:duplicate(15, work)],
@@ -157,9 +191,9 @@ act(write, Name, #node{side = map} = Node, World) ->
     set(Name, Node#node{has_states = true}, World);
 act(write, _Name, #node{side = database}, World) ->
     World#world{has_rows = true};
-act(restart, Name, #node{side = Side, state = State}, World) ->
+act(restart, Name, #node{side = Side, state = State, has_states = HasStates}, World) ->
     New = holt_store_lineage:new(Side, {Name, Name}, holt_store_lineage:lasting_verdict(State)),
-    set(Name, #node{side = Side, state = New}, World);
+    set(Name, #node{side = Side, state = New, has_states = HasStates}, World);
 act(work, Name, #node{answer = none, inbox = [], state = State} = Node, World) ->
     Work = holt_store_lineage:next(maps:keys(World#world.nodes) -- [Name], State),
     set(Name, Node#node{answer = answer(Work, Name, Node, World)}, World);
@@ -171,14 +205,21 @@ answer(idle, _Name, _Node, _World) ->
     none;
 answer(survey, _Name, #node{side = Side}, World) ->
     {surveyed, table(Side, World)};
-answer({ask, Peers}, _Name, #node{side = Side}, World) ->
-    {asked, [{Peer, standing(Side, node_of(Peer, World))} || Peer <- Peers]};
+answer({ask, Peers}, _Name, #node{side = Side, state = State}, World) ->
+    %% Any other node passes for lack of evidence if its peers are silent.
+    IsRefused = holt_store_lineage:lasting_verdict(State) =/= passed,
+    Ask = fun
+        (Peer) when Side =:= map, IsRefused -> or_fault(standing(Side, Peer), silent, World);
+        (Peer) -> standing(Side, Peer)
+    end,
+    {asked, [{Peer, Ask(node_of(Peer, World))} || Peer <- Peers]};
 answer({compare, Peers}, _Name, _Node, World) ->
     {compared, [{Peer, find(standing(database, node_of(Peer, World)))} || Peer <- Peers]};
-answer({weigh, Peers}, Name, _Node, World) ->
+answer({weigh, Peers}, Name, #node{side = Side} = Node, World) ->
     Stances = [{P, or_fault(stance(Name, node_of(P, World)), silent, World)} || P <- Peers],
-    case table(database, World) of
-        ok -> {weighed, World#world.has_rows, Stances};
+    case {table(Side, World), Side} of
+        {ok, database} -> {weighed, World#world.has_rows, Stances};
+        {ok, map} -> {weighed, Node#node.has_states, Stances};
         _ -> {weighed, unknown, Stances}
     end;
 answer(FoundOrPromote, _Name, _Node, _World) ->
