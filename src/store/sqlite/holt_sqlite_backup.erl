@@ -35,13 +35,13 @@ back_up(Driver, From, To) ->
         _ = file:delete(Partial)
     end.
 
--spec copy(holt_sqlite_driver:db(), empty | current, Mode :: integer(), Partial, To) ->
+-spec copy(holt_sqlite_driver:db(), empty | restored | current, Mode :: integer(), Partial, To) ->
     result()
 when
     Partial :: binary(), To :: binary().
 copy(_Db, empty, _Mode, _Partial, _To) ->
     throw({sqlite, foreign});
-copy(Db, current, Mode, Partial, To) ->
+copy(Db, _Store, Mode, Partial, To) ->
     try
         ok = check_free(To),
         ok = holt_sqlite_file:check_directory(filename:dirname(To)),

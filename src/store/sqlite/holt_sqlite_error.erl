@@ -12,12 +12,14 @@
 -type why() ::
     no_directory
     | read_only
+    | mount_point
     | foreign
     | damaged
     | {newer_format, pos_integer()}
     | {old_library, Version :: binary()}
     | {not_unique, Field :: binary()}
     | replaced
+    | replaced_in_write
     | locked
     | disk_full
     | marked
@@ -49,6 +51,7 @@ reason(Path, Why) ->
 classify({sqlite, #{reason := Why}}) when Why =:= locked; Why =:= disk_full -> transient;
 classify({sqlite, #{reason := Message}}) when is_binary(Message) -> unknown;
 classify({sqlite, #{reason := {exception, _}}}) -> unknown;
+classify({sqlite, #{reason := replaced_in_write}}) -> unknown;
 classify({sqlite, _Other}) -> rejected;
 classify(Mark) when Mark =:= copying; Mark =:= moved; Mark =:= incomplete -> rejected;
 classify(invalid_mark) -> rejected;
@@ -60,6 +63,11 @@ explain(Path, no_directory) ->
     ["the directory of ", Path, " does not exist; create it, mount it, or correct the path"];
 explain(Path, read_only) ->
     [Path, " is read-only; let this user write to it, to its -wal and -shm, and to its directory"];
+explain(Path, mount_point) ->
+    [
+        [Path, " is mounted by itself, so its -wal with the latest changes would be lost with the"],
+        " container; mount the directory that contains the file instead"
+    ];
 explain(Path, foreign) ->
     [Path, " is not a holt store; set the option path to a file that only holt uses"];
 explain(Path, damaged) ->
@@ -71,10 +79,16 @@ explain(Path, {old_library, Version}) ->
 explain(Path, {not_unique, Field}) ->
     [
         ["entities in ", Path, " share a value of the field ", Field],
-        "; start without that field in the option unique, and change them first"
+        "; change them on a node that does not have this field in the option unique"
     ];
 explain(Path, replaced) ->
-    [Path, " was deleted or replaced while in use; put it back, or restart the node"];
+    [
+        [Path, ", its -wal or its -shm was deleted or replaced while in use; put a moved file"],
+        " back, or restart the node; never read or copy the live file in the node, since another",
+        " program may then delete its -wal"
+    ];
+explain(Path, replaced_in_write) ->
+    explain(Path, replaced);
 explain(Path, locked) ->
     ["another program has locked ", Path, "; end its transaction"];
 explain(Path, disk_full) ->

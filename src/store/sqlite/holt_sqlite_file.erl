@@ -10,9 +10,7 @@
 %% that this OS process has on it.
 -module(holt_sqlite_file).
 
--export([path/1, identity/1, check_directory/1, open/3, with/4]).
-
--export_type([identity/0]).
+-export([path/1, real_path/1, info/1, check_directory/1, open/3, with/4]).
 
 -import(holt_sqlite_driver, [query/2]).
 
@@ -25,7 +23,6 @@
 
 -type db() :: holt_sqlite_driver:db().
 -type driver() :: holt_sqlite_driver:driver().
--type identity() :: {Device :: integer(), Inode :: integer()} | none.
 
 %% @doc Returns a user's path in its absolute form.  Raises an error if it is not that of a file.
 -spec path(term()) -> binary().
@@ -34,23 +31,24 @@ path(Given) ->
     nomatch = binary:match(Path, [<<0>>, <<":memory:">>]),
     filename:absname(Path).
 
--spec identity(Path :: binary()) -> identity().
-identity(Path) ->
-    case info(Path) of
-        {ok, #file_info{major_device = Device, inode = Inode}} -> {Device, Inode};
-        {error, _} -> none
-    end.
+%% @doc Returns the path without symbolic links, beside which SQLite keeps the log.  It reads
+%% nothing from the file.
+-spec real_path(db()) -> binary().
+real_path(Db) ->
+    [[_Number, <<"main">>, Path] | _Others] = query(Db, "PRAGMA database_list"),
+    Path.
 
 %% @doc Returns a connection.  The file must be open for `write' before it is opened for `read'.
+%% The write-ahead log exists from then on.
 -spec open(driver(), Path :: binary(), read | write) -> db().
 open(Driver, Path, read) ->
-    connect(Driver, Path, fun(Db) -> query(Db, "PRAGMA query_only = ON") end);
+    connect(Driver, Path, read, fun(_Db) -> ok end);
 open(Driver, Path, write) ->
     ok = check_directory(filename:dirname(Path)),
     Files = [Path, <<Path/binary, "-wal">>, <<Path/binary, "-shm">>],
     lists:foreach(fun check_access/1, [Info || File <- Files, {ok, Info} <- [info(File)]]),
     ok = check_content(Driver, Path),
-    connect(Driver, Path, fun(Db) -> set_up(Db, Path) end).
+    connect(Driver, Path, write, fun(Db) -> set_up(Db, Path) end).
 
 %% @doc Runs a function with a connection of its own, and without any checks.
 -spec with(driver(), Path :: binary(), read | write, fun((db()) -> Result)) -> Result.
@@ -62,9 +60,9 @@ with(Driver, Path, Mode, Work) ->
         holt_sqlite_driver:close(Db)
     end.
 
--spec connect(driver(), Path :: binary(), SetUp :: fun((db()) -> term())) -> db().
-connect(Driver, Path, SetUp) ->
-    Db = holt_sqlite_driver:open(Driver, Path, write),
+-spec connect(driver(), Path :: binary(), read | write, SetUp :: fun((db()) -> ok)) -> db().
+connect(Driver, Path, Mode, SetUp) ->
+    Db = holt_sqlite_driver:open(Driver, Path, Mode),
     Settings = [
         "synchronous = FULL",
         "fullfsync = ON",
@@ -74,7 +72,7 @@ connect(Driver, Path, SetUp) ->
     ],
     try
         lists:foreach(fun(Setting) -> query(Db, ["PRAGMA ", Setting]) end, Settings),
-        _ = SetUp(Db),
+        ok = SetUp(Db),
         Db
     catch
         Class:Reason:Stack ->
@@ -103,19 +101,31 @@ check_content(Driver, Path) ->
             ok;
         {error, Posix} ->
             throw({sqlite, Posix});
-        {ok, #file_info{type = regular, size = 0}} ->
-            ok;
-        {ok, #file_info{type = regular, size = Bytes}} when Bytes >= ?PAGE_BYTES_MIN ->
-            with(Driver, Path, read, fun(Db) -> inspect(Db, Bytes) end);
+        {ok, #file_info{type = regular, size = Bytes}} when Bytes =:= 0; Bytes >= ?PAGE_BYTES_MIN ->
+            with(Driver, Path, read, fun(Db) ->
+                ok = check_mount(real_path(Db)),
+                inspect(Db, Bytes)
+            end);
         {ok, _Other} ->
             throw({sqlite, foreign})
     end.
 
--spec inspect(db(), Bytes :: pos_integer()) -> ok.
+%% The write-ahead log would lie beside the mount point, and be lost with the container.
+-spec check_mount(RealPath :: binary()) -> ok.
+check_mount(Path) ->
+    case holt_sqlite_mounts:is_mount_point(Path) of
+        true -> throw({sqlite, mount_point});
+        false -> ok
+    end.
+
+-spec inspect(db(), Bytes :: non_neg_integer()) -> ok.
+inspect(_Db, 0) ->
+    ok;
 inspect(Db, Bytes) ->
     try holt_sqlite_schema:inspect(Db) of
-        current when Bytes =< ?CHECKED_BYTES_MAX -> check_pages(Db);
-        _EmptyOrLarge -> ok
+        empty -> ok;
+        _Store when Bytes =< ?CHECKED_BYTES_MAX -> check_pages(Db);
+        _Large -> ok
     catch
         %% The file has a journal to roll back, which holt never leaves.
         throw:{sqlite, read_only} -> throw({sqlite, foreign})
@@ -131,11 +141,12 @@ check_pages(Db) ->
 -spec set_up(db(), Path :: binary()) -> ok.
 set_up(Db, Path) ->
     ok = check_library(Db),
-    Found = holt_sqlite_schema:inspect(Db),
+    _NotForeign = holt_sqlite_schema:inspect(Db),
     ok = use_wal(Db, query(Db, "PRAGMA journal_mode")),
-    case Found of
+    %% This read opens the log.
+    case holt_sqlite_schema:inspect(Db) of
         current -> ok;
-        empty -> log(holt_sqlite_driver:transaction(Db, write, fun create/1), Path)
+        _Incomplete -> log(holt_sqlite_driver:transaction(Db, write, fun complete/1), Path)
     end.
 
 -spec check_library(db()) -> ok.
@@ -157,13 +168,16 @@ use_wal(Db, _Other) ->
         _Refused -> throw({sqlite, <<"no write-ahead log is possible; use a local disk">>})
     end.
 
-%% Another OS process may have created the tables before this one got the lock.
--spec create(db()) -> created | found.
-create(Db) ->
+%% Another OS process may have done this before this one got the lock.
+-spec complete(db()) -> created | found.
+complete(Db) ->
     case holt_sqlite_schema:inspect(Db) of
         empty ->
             ok = holt_sqlite_schema:create(Db),
             created;
+        restored ->
+            ok = holt_sqlite_schema:set_header(Db),
+            found;
         current ->
             found
     end.

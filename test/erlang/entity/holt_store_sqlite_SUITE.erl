@@ -28,11 +28,19 @@ all() ->
         missing_directory_is_awaited,
         last_user_closes_the_file,
         moved_file_takes_no_write,
+        file_that_is_mounted_alone_is_refused,
+        deleted_log_takes_no_write,
+        write_that_loses_its_log_is_not_acknowledged,
+        node_without_its_log_leaves_the_next_one_alone,
+        replaced_file_gets_no_old_log,
+        log_that_cannot_be_moved_in_is_set_aside,
+        dump_opens,
         foreign_lock_is_an_outage,
         work_of_a_killed_caller_never_begins,
         mark_closes_one_kind,
         polling_lease_stays_with_its_cluster,
         unique_field_fails_one_row,
+        refused_unique_index_takes_no_lock,
         pages_use_an_index,
         backup_is_a_snapshot,
         wrong_use_is_explained,
@@ -145,13 +153,155 @@ moved_file_takes_no_write(Config) ->
     ok = file:rename(Other, Path),
     ?assertEqual(2, holt_entity:call(?E, a, {add, n}, ?RETRY)).
 
+%% The bind mounts stay within one device.
+file_that_is_mounted_alone_is_refused(Config) ->
+    Root = binary_to_list(new_path(Config)),
+    ok = file:make_dir(Root),
+    with_own_mounts(fun() ->
+        Run = fun(Script) -> "" = os:cmd("cd '" ++ Root ++ "' && " ++ Script) end,
+        Start = fun(Path) -> holt_ct_local:start(#{store => store(filename:join(Root, Path))}) end,
+        Run("mkdir volume 'my data' && touch volume/db 'my data/db' && ln -s 'my data/db' link"),
+        Run("mount --bind volume/db 'my data/db'"),
+        holt_ct_local:set_up([]),
+        Refuse = fun(Path) ->
+            Start(Path),
+            await_equal(mount_point, fun unready/0),
+            await_problem("mount the directory"),
+            ?assertExit({{store_error, {sqlite, #{reason := mount_point}}}, _}, call(a, {add, n})),
+            stop()
+        end,
+        lists:foreach(Refuse, ["my data/db", "link"]),
+        ?assertEqual(0, filelib:file_size(Root ++ "/volume/db")),
+        Run("mount --bind volume 'my data'"),
+        Start("link"),
+        ?assertEqual(1, call(a, {add, n}))
+    end).
+
+deleted_log_takes_no_write(Config) ->
+    Delete = fun(Endings) ->
+        fun(Path) -> [ok = file:delete(iolist_to_binary([Path, End])) || End <- Endings] end
+    end,
+    DropLocksAndLook = fun(Path) ->
+        {ok, _} = file:read_file(Path),
+        "1\n" = shell(Path, "'SELECT count(*) FROM holt_store'")
+    end,
+    Try = fun(Spoil) ->
+        Path = new_path(Config),
+        holt_ct_local:start(#{store => store(Path)}),
+        1 = call(a, {add, n}),
+        Spoil(Path),
+        wait_until(fun() -> ?S:check(handle(Path), usual) =/= ok end),
+        ?assertExit({{store_error, {sqlite, #{reason := replaced}}}, _}, call(a, {add, n})),
+        stop(),
+        holt_ct_local:start(#{store => store(Path)}),
+        ?assertEqual(2, call(a, {add, n})),
+        stop()
+    end,
+    Deletions = lists:map(Delete, [["-wal"], ["-shm"], ["-wal", "-shm"]]),
+    lists:foreach(Try, [DropLocksAndLook | Deletions]).
+
+write_that_loses_its_log_is_not_acknowledged(Config) ->
+    #{path := Path} = Handle = handle(new_path(Config)),
+    Delete = fun(_Db) -> file:delete(<<Path/binary, "-wal">>) end,
+    {error, Reason} = holt_sqlite_connection:run(Handle, write, Delete),
+    ?assertEqual(unknown, ?S:classify(Handle, Reason)).
+
+%% The old node is frozen, with a change in its deleted log, until the new one has used the file.
+node_without_its_log_leaves_the_next_one_alone(Config) ->
+    Try = fun({New, End}) ->
+        #{path := Path, names := #{write := Writer}} = handle(new_path(Config)),
+        Files = [Path, <<Path/binary, "-wal">>],
+        holt_ct_local:start(#{store => store(Path)}),
+        1 = call(a, {add, n}),
+        ok = sys:suspend(Writer),
+        FrozenAt = os:system_time(second),
+        {ok, _DropsTheLocks} = file:read_file(Path),
+        [ok = file:delete(<<Path/binary, Log/binary>>) || Log <- [<<"-wal">>, <<"-shm">>]],
+        wait_until(fun() -> os:system_time(millisecond) > 1000 * FrozenAt + 1100 end),
+        start_on(New, Path),
+        [1 = holt_test:call(New, holt_ct_writer, call, [Id, {add, n}]) || Id <- [b, c]],
+        End(New),
+        Before = lists:map(fun contents/1, Files),
+        ok = sys:resume(Writer),
+        ?assertExit({{store_error, {sqlite, #{reason := replaced}}}, _}, call(a, {add, n})),
+        stop(),
+        ?assert(Before =:= lists:map(fun contents/1, Files)),
+        ?assertEqual([[<<"ok">>]], sql(Path, "PRAGMA integrity_check")),
+        ?assertEqual([[2]], sql(Path, "SELECT count(*) FROM holt_store"))
+    end,
+    Stop = fun(Node) -> holt_test:call(Node, fun stop/0) end,
+    lists:foreach(Try, lists:zip(cluster(#{connect => false}), [Stop, fun holt_test:kill/1])).
+
+contents(Path) ->
+    case file:read_file(Path) of
+        {ok, Bytes} -> Bytes;
+        {error, enoent} -> <<>>
+    end.
+
+%% The log goes at the stop, or earlier for a new node that starts beside the old one.
+replaced_file_gets_no_old_log(Config) ->
+    Try = fun(BeforeStop) ->
+        [Path, Moved, Backup] = [new_path(Config) || _ <- [path, moved, backup]],
+        holt_ct_local:start(#{store => store(Path)}),
+        1 = call(a, {add, n}),
+        ok = ?S:backup(Path, #{to => Backup}),
+        [call(Id, {add, n}) || Id <- [a | lists:seq(1, 200)]],
+        ok = file:rename(Path, Moved),
+        ok = file:rename(Backup, Path),
+        Count = BeforeStop(Path),
+        stop(),
+        assert_serves(Moved, 2),
+        assert_serves(Path, Count)
+    end,
+    StartNewNode = fun(Path) ->
+        wait_until(fun() -> not filelib:is_file(<<Path/binary, "-shm">>) end),
+        #{nodes := [New]} = holt_test:start_cluster(1, #{connect => false}),
+        start_on(New, Path),
+        2 = holt_test:call(New, holt_ct_writer, call, [a, {add, n}]),
+        ok = holt_test:kill(New),
+        2
+    end,
+    lists:foreach(Try, [fun(_Path) -> 1 end, StartNewNode]).
+
+log_that_cannot_be_moved_in_is_set_aside(Config) ->
+    [Path, Moved] = [new_path(Config), new_path(Config)],
+    holt_ct_local:start(#{store => store(Path)}),
+    1 = call(a, {add, n}),
+    Shell = hold(Path, "BEGIN;\nSELECT 1 FROM holt_store WHERE 0;"),
+    2 = call(a, {add, n}),
+    ok = file:rename(Path, Moved),
+    stop(),
+    port_close(Shell),
+    [Aside] = filelib:wildcard(binary_to_list(Path) ++ "-*"),
+    ok = file:rename(Aside, <<Moved/binary, "-wal">>),
+    assert_serves(Moved, 2).
+
+dump_opens(Config) ->
+    [Path, Dumped, Cloned] = [new_path(Config) || _ <- [path, dumped, cloned]],
+    holt_ct_local:start(#{store => store(Path)}),
+    1 = call(a, {add, n}),
+    stop(),
+    "" = shell(Path, [".dump | sqlite3 '", Dumped, "'"]),
+    shell(Path, ["'.clone ", Cloned, "'"]),
+    ok = ?S:backup(Dumped, #{to => new_path(Config)}),
+    Header = "SELECT * FROM pragma_application_id, pragma_user_version",
+    [assert_serves(File, 1) || File <- [Dumped, Cloned]],
+    ?assertEqual(sql(Path, Header), sql(Dumped, Header)),
+    [sql(Path, ["PRAGMA ", Field, " = 0"]) || Field <- ["application_id", "user_version"]],
+    sql(Path, "DROP TABLE holt_probes"),
+    ?assertEqual(foreign, reason(?S:check(handle(Path), first))).
+
+assert_serves(Path, Count) ->
+    holt_ct_local:start(#{store => store(Path)}),
+    ?assertEqual(Count + 1, call(a, {add, n})),
+    stop(),
+    ?assertEqual([[<<"ok">>]], sql(Path, "PRAGMA integrity_check")).
+
 foreign_lock_is_an_outage(Config) ->
     Path = new_path(Config),
     holt_ct_local:start(#{store => store(Path)}),
     1 = call(a, {add, n}),
-    Shell = open_port({spawn_executable, os:find_executable("sqlite3")}, [{args, [Path]}]),
-    port_command(Shell, ".timeout 60000\nBEGIN IMMEDIATE;\nSELECT 'held';\n"),
-    {data, "held\n"} = holt_ct_local:received(Shell),
+    Shell = hold(Path, "BEGIN IMMEDIATE;"),
     Call = async(a, {add, n}, ?RETRY),
     ok = holt_entity:cast(?E, b, {add, n}),
     await_problem("another program has locked"),
@@ -209,6 +359,24 @@ unique_field_fails_one_row(Config) ->
     ?assertEqual([<<1>>, <<3>>, <<4>>], keys(Handle, query([], none))),
     ?assertMatch([{ok, _}, {ok, _} | _], ?S:batch(Handle#{kind := <<"other">>}, save, Calls)),
     ?assertEqual({not_unique, <<"n">>}, reason(?S:check(handle(Path, #{unique => [n]}), first))).
+
+%% With the lock held by another program, an attempt to build the index would fail with `locked'.
+refused_unique_index_takes_no_lock(Config) ->
+    #{path := Path} = Plain = handle(new_path(Config)),
+    [{ok, Token} | _] = [insert(Plain, <<N>>, #{<<"name">> => N div 2}) || N <- [0, 1, 2]],
+    [{ok, _} = insert(Plain, <<N>>, #{<<"name">> => nil}) || N <- [3, 4]],
+    [{ok, _} = insert(Plain#{kind := <<"other">>}, <<N>>, #{<<"name">> => 1}) || N <- [0, 1]],
+    ok = holt_sqlite_connection:join(Plain),
+    Unique = handle(Path, #{unique => [name]}),
+    Shell = hold(Path, "BEGIN IMMEDIATE;"),
+    Scan = {holt_sqlite_schema, has_index, 2},
+    1 = erlang:trace_pattern(Scan, true, [call_count]),
+    [?assertEqual({not_unique, <<"name">>}, reason(?S:check(Unique, first))) || _ <- "again"],
+    ?assertEqual({call_count, 1}, erlang:trace_info(Scan, call_count)),
+    port_close(Shell),
+    await_equal(ok, fun() -> ?S:delete(Plain, <<0>>, Token) end),
+    ?assertEqual(ok, ?S:check(Unique, first)),
+    ?assertMatch({error, {invalid_row, _}}, insert(Plain, <<5>>, #{<<"name">> => 1})).
 
 %% SQLite's count of steps stands for the time.  A scan takes several for each of the rows.
 pages_use_an_index(Config) ->
@@ -342,8 +510,7 @@ migration_sees_another_os_process(Config) ->
 full_disk_is_an_outage(Config) ->
     Directory = binary_to_list(new_path(Config)),
     ok = file:make_dir(Directory),
-    Exec = {os:find_executable("unshare"), ["-rm", os:find_executable("erl")]},
-    on_peer(#{exec => Exec}, fun() ->
+    with_own_mounts(fun() ->
         "" = os:cmd("mount -t tmpfs -o size=4m tmpfs '" ++ Directory ++ "'"),
         [Path, Filler, To] = [filename:join(Directory, Name) || Name <- ["db", "filler", "to"]],
         Fill = fun() -> {error, enospc} = file:write_file(Filler, <<0:(8 * 5000000)>>) end,
@@ -410,6 +577,20 @@ cluster(Options) ->
 
 start_on(Node, Path) ->
     holt_test:call(Node, holt_ct_local, start, [#{store => store(Path)}]).
+
+with_own_mounts(Fun) ->
+    on_peer(#{exec => {os:find_executable("unshare"), ["-rm", os:find_executable("erl")]}}, Fun).
+
+%% Runs SQLite's shell, with arguments that are quoted for `sh'.
+shell(Path, Arguments) ->
+    os:cmd(unicode:characters_to_list(["sqlite3 -cmd '.timeout 60000' '", Path, "' ", Arguments])).
+
+%% Returns the port of a shell that has begun a transaction.
+hold(Path, Sql) ->
+    Shell = open_port({spawn_executable, os:find_executable("sqlite3")}, [{args, [Path]}]),
+    port_command(Shell, [".timeout 60000\n", Sql, "\nSELECT 'held';\n"]),
+    {data, "held\n"} = holt_ct_local:received(Shell),
+    Shell.
 
 on_peer(Options, Fun) ->
     {ok, Peer, _} = peer:start_link(Options#{connection => standard_io, wait_boot => ?WAIT_MS}),
