@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.FeatureDeployTest do
-  @moduledoc "A deploy from the previous release that turns the newer features of entities on."
+  @moduledoc "A deploy from an earlier release that turns the newer features of entities on."
   use ExUnit.Case, async: true
   alias Holt.Test
   alias Lab.Growing

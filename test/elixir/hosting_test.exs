@@ -7,7 +7,6 @@ defmodule Holt.HostingTest do
 
   @moduletag timeout: 300_000
 
-  @previous :holt_ct_release.previous()
   @call_only [holt: [hosting: false]]
   @instances [:holt_default, Lab.Saved, Lab.Names, Lab.Unique, Lab.Tally]
   @states :"#{Lab.Tally}.state"
@@ -132,11 +131,11 @@ defmodule Holt.HostingTest do
     for node <- [a, caller], do: Lab.await(fn -> not quorate?(node) end)
   end
 
-  for count <- [1, 2], release <- [:this, :previous] do
+  for count <- [1, 2], release <- [:this | :holt_ct_release.rolling()] do
     @tag :extended
-    @tag skip: release == :previous and :holt_ct_release.missing(@previous)
+    @tag skip: release != :this and :holt_ct_release.missing(release)
     test "it comes, goes and is killed without harm to #{count} hosts of #{release} release" do
-      args = %{this: [], previous: :holt_ct_release.args(@previous)}[unquote(release)]
+      args = unquote(if release == :this, do: [], else: :holt_ct_release.args(release))
       cluster = hosts(unquote(count), [distribution: :uniform_quorum], args: args)
       [host | _] = hosts = cluster.nodes
       first = add_caller(cluster, hosts)

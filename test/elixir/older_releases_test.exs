@@ -7,16 +7,17 @@ defmodule Holt.OlderReleasesTest do
   alias Lab.Changes.Kept
 
   @releases :holt_ct_release.all()
-  @previous :holt_ct_release.previous()
-  @last_refused Enum.at(@releases, -2)
+  @oldest hd(:holt_ct_release.rolling())
+  @refused @releases -- :holt_ct_release.rolling()
+  @last_refused List.last(@refused)
   @keys Enum.to_list(1..30)
 
   @moduletag timeout: 300_000
   @moduletag skip: :holt_ct_release.missing("0.2.0")
 
-  for release <- @releases -- ["0.1.0", @previous] do
-    later = Enum.filter(@releases, &(Version.compare(&1, release) == :gt))
-    steps = later -- ~w(0.3.0 0.4.0)
+  for release <- @refused -- ["0.1.0"] do
+    later = Enum.filter(@refused, &(Version.compare(&1, release) == :gt))
+    steps = (later -- ~w(0.3.0 0.4.0)) ++ [@oldest]
 
     test "a cluster of #{release} is refused, and upgrades by way of #{Enum.join(steps, ", ")}" do
       cluster = Lab.cluster(2, args: args(unquote(release)))
@@ -75,8 +76,7 @@ defmodule Holt.OlderReleasesTest do
     :ok = Test.shutdown(early)
     assert [{:job, ^job, _, _}] = Test.call(old, :holt_supervisor, :which_children, [:sup])
 
-    for args <- Enum.map(Enum.drop_while(@releases, &(&1 != "0.7.0")), &args/1) ++ [[]],
-        reduce: old do
+    for args <- [args("0.7.0"), []], reduce: old do
       leaves ->
         new = Test.add_node(cluster, args: args)
         start.(new)
@@ -88,14 +88,14 @@ defmodule Holt.OlderReleasesTest do
     end
   end
 
-  test "a refused node starts no singleton, and stays unready when a node of #{@previous} joins" do
+  test "a refused node starts no singleton, and stays unready when a node of #{@oldest} joins" do
     singleton = :holt_singleton.child_spec(%{child: Lab.Operator.spec(:job)})
     cluster = Lab.cluster(2, children: [singleton], args: args(@last_refused))
     {:ok, job} = Test.call(hd(cluster.nodes), :holt_singleton, :await, [:job, 60_000])
     early = Test.add_node(cluster, args: [])
     assert Test.call(early, :holt_singleton, :await, [:job, 5000]) == {:error, :timeout}
 
-    Test.add_node(cluster, args: args(@previous))
+    Test.add_node(cluster, args: args(@oldest))
     Lab.await(fn -> length(members(early)) == 4 end)
     assert {:error, reasons} = Test.call(early, Holt.Cluster, :readiness, [])
     assert {:release_too_old, node(job)} in reasons
@@ -132,7 +132,7 @@ defmodule Holt.OlderReleasesTest do
   end
 
   defp refusal(node, release),
-    do: ~r/refuses a member: #{node} runs holt #{release}, .* the cluster to #{@previous} first/
+    do: ~r/refuses a member: #{node} runs holt #{release}, .* the cluster to #{@oldest} first/
 
   defp members(node),
     do: Enum.sort(for {_, at} <- Test.call(node, :holt_nif, :members, [:holt_default]), do: at)

@@ -3,7 +3,7 @@ Code.require_file("netsplit_helper.exs", __DIR__)
 Code.require_file("rollout_helper.exs", __DIR__)
 
 defmodule Holt.PreviousReleaseTest do
-  @moduledoc "Rolling deploys from the previous release (see tools/build-released), and back."
+  @moduledoc "Rolling deploys from an earlier release (see `holt_ct_release`), and back."
   use ExUnit.Case, async: true
   alias Holt.Test
 

@@ -43,8 +43,8 @@ defmodule Holt.ReleaseTest do
     for _ <- 1..2, do: Test.call(b, :erlang, :send, [replica, hello])
 
     Lab.await(fn -> Lab.notes(sender) == [holt_leave: replica, holt_leave: replica] end)
-    previous = :holt_ct_release.previous()
-    assert Lab.logs(book, ~r/#{b} runs holt 0\.5\.0, .* the cluster to #{previous} first/) == [a]
+    oldest = hd(:holt_ct_release.rolling())
+    assert Lab.logs(book, ~r/#{b} runs holt 0\.5\.0, .* the cluster to #{oldest} first/) == [a]
     assert Test.call(a, :holt_release, :is_too_old, [b])
   end
 

@@ -19,7 +19,7 @@ defmodule Holt.ReleasedApiTest do
 
     for version <- earlier do
       commit = File.read!(Path.join([@root, "test/released", version, "commit"]))
-      assert changelog =~ "## #{version}\n\nCommit `#{String.slice(commit, 0, 8)}`."
+      assert changelog =~ ~r/^## #{version}\n\nCommit .*`#{String.slice(commit, 0, 8)}`/m
     end
 
     for program <- ["holt", "holtd"] do

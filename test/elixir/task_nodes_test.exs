@@ -127,7 +127,7 @@ defmodule Holt.TaskNodesTest do
     assert length(runs(context)) == 40
   end
 
-  @tag skip: :holt_ct_release.missing("0.7.0")
+  @tag extended: true, skip: :holt_ct_release.missing("0.7.0")
   test "no task is set beside 0.7.0, which refuses a row with one and leaves it whole", context do
     cluster = Lab.cluster(1, children: context.children)
     [new] = Lab.ready(cluster.nodes, [Tasks])

@@ -15,7 +15,7 @@
 
 suite() -> [{timetrap, {minutes, 2}}].
 
-all() -> [{group, shared}] ++ holt_ct:extended([the_owner_may_run_the_previous_release]).
+all() -> [{group, shared}] ++ holt_ct:extended([the_owner_may_run_an_earlier_release]).
 
 groups() ->
     Both = [
@@ -207,18 +207,20 @@ a_named_process_keeps_its_groups(Config) ->
         ok = holt_names:stop(bots)
     end).
 
-the_owner_may_run_the_previous_release(_Config) ->
-    Previous = holt_ct_release:previous(),
-    case holt_ct_release:missing(Previous) of
-        false ->
-            #{nodes := [A]} = Cluster = holt_test:start_cluster(1),
-            Old = holt_test:add_node(Cluster, #{args => holt_ct_release:args(Previous)}),
-            Nodes = prepare([A, Old]),
-            play([{nodes, Nodes}, {by, by_id}], #{compat => horde}, fun deploy/1),
-            play([{nodes, Nodes}, {by, by_name}], #{compat => horde}, fun deploy/1);
-        Reason ->
-            {skip, Reason}
+the_owner_may_run_an_earlier_release(_Config) ->
+    Releases = holt_ct_release:rolling(),
+    case holt_ct_release:missing(hd(Releases)) of
+        false -> lists:foreach(fun deploy_beside/1, Releases);
+        Reason -> {skip, Reason}
     end.
+
+deploy_beside(Release) ->
+    #{nodes := [A]} = Cluster = holt_test:start_cluster(1),
+    Old = holt_test:add_node(Cluster, #{args => holt_ct_release:args(Release)}),
+    Nodes = prepare([A, Old]),
+    play([{nodes, Nodes}, {by, by_id}], #{compat => horde}, fun deploy/1),
+    play([{nodes, Nodes}, {by, by_name}], #{compat => horde}, fun deploy/1),
+    holt_test:stop(Cluster).
 
 deploy(B) ->
     ok = fail_with_state(spec(old), [tea], B),

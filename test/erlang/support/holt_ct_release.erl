@@ -3,7 +3,7 @@
 %% those that are built for a suite.
 -module(holt_ct_release).
 
--export([all/0, previous/0, ebin/1, args/1, missing/1]).
+-export([all/0, rolling/0, previous/0, ebin/1, args/1, missing/1]).
 
 -type version() :: binary() | string().
 
@@ -22,10 +22,19 @@ directory(Below) when Below =/= "/" ->
         false -> directory(filename:dirname(Below))
     end.
 
-%% @doc Returns the release from which a rolling upgrade works.
+%% @doc Returns the releases from which a rolling upgrade works, oldest first.
+-spec rolling() -> [binary(), ...].
+rolling() ->
+    lists:dropwhile(fun(Version) -> Version =/= <<"0.7.0">> end, all()).
+
+%% @doc Returns the release that a deploy starts from: the latest, unless the stage's name ends in
+%% `@VERSION'.
 -spec previous() -> binary().
 previous() ->
-    lists:last(all()).
+    case os:getenv("HOLT_FROM_RELEASE") of
+        false -> lists:last(all());
+        Version -> list_to_binary(Version)
+    end.
 
 -spec ebin(version()) -> string().
 ebin(Version) ->
