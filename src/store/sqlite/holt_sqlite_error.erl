@@ -83,9 +83,9 @@ explain(Path, {not_unique, Field}) ->
     ];
 explain(Path, replaced) ->
     [
-        [Path, ", its -wal or its -shm was deleted or replaced while in use; put a moved file"],
-        " back, or restart the node; never read or copy the live file in the node, since another",
-        " program may then delete its -wal"
+        [Path, ", its -wal or its -shm was deleted or replaced while in use; if the file was"],
+        " moved, put it back; otherwise restart the node gracefully; never read or copy the live",
+        " file in the node, since another program may then delete its -wal"
     ];
 explain(Path, replaced_in_write) ->
     explain(Path, replaced);
