@@ -24,7 +24,7 @@ TEST_NODE_SRC := $(call sources,test/c/node)
 TEST_NIF_SRC := $(call sources,test/c/nif)
 RACES_SRC := test/c/races/races.c
 TIMED_SRC := $(call sources,test/c/timed)
-WATCH_SRC := test/c/watch/signals.c
+WATCH_SRC := $(call sources,test/c/watch)
 PROGRAM_SRC := $(wildcard test/c/program/*.c bench/program/*.c examples/*/*.c)
 BENCH_SRC := $(call sources,bench/core)
 
@@ -114,9 +114,14 @@ $(TIMED)/priv/holt_nif.so: $(call objects,timed,$(CORE_SRC) $(NIF_SRC) $(TIMED_S
 	  $$(sed -n 's/^WRAP(\([a-z_]*\),.*/-Wl,--wrap=\1/p' test/c/timed/work.c)
 
 # tools/watch-crashes preloads this.
-$(NATIVE)/signals.so: $(call objects,release,$(WATCH_SRC))
+$(NATIVE)/signals.so: $(call objects,release,test/c/watch/signals.c)
 	$(say) LD $@
 	$(Q)$(CC) $(LDFLAGS) -shared -o $@ $^
+
+# tools/stages runs each stage with this.
+$(NATIVE)/meter: $(call objects,release,test/c/watch/meter.c)
+	$(say) LD $@
+	$(Q)$(CC) $(LDFLAGS) -o $@ $^
 
 # The lock-free parts of the NIF, with a hook before each atomic load.
 PREEMPTED_SRC := c_src/nif/nif_index.c c_src/nif/nif_instance.c
