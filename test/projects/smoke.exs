@@ -4,7 +4,7 @@
 # its node is killed. It needs only Elixir, a POSIX shell and `kill`.
 #
 #     mix run test/projects/smoke.exs    in holt's checkout, or in a project that depends on holt
-Code.require_file("../elixir/manual_helper.exs", __DIR__)
+Code.require_file("../elixir/support/manual_helper.exs", __DIR__)
 
 %{nodes: [a, b]} = cluster = Holt.Test.start_cluster(2, applications: [:elixir], connect: false)
 

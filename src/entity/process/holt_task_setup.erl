@@ -1,0 +1,87 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc What {@link holt_entity_tasks} has to know of this node, its code and the other members.
+-module(holt_task_setup).
+
+-export([check/3, complete/3, host/1, hosts/2, find_function/1]).
+
+-include("../core/holt_entity.hrl").
+
+%% Two unconnected nodes could take turns at running a task that halts them.
+-define(TAKEOVERS_MAX, 8).
+
+-type config() :: holt_entity_config:config().
+-type setting() :: holt_task_action:setting().
+
+%% @doc Checks that a task can be set.  Release 0.7.0 could not load its row.
+-spec check(Name :: term(), setting(), config()) -> ok | {error, holt_entity:failure()}.
+check(Name, #{call := Call}, #{name := Type}) ->
+    Members = holt_entity_names:member_nodes(Type),
+    case {find_function(Call), [Node || Node <- Members, holt_release:is_surely_before(Node, 8)]} of
+        {ok, []} -> ok;
+        {ok, Older} -> {error, {older_members, Older}};
+        {Undefined, _} -> {error, {bad_task, Name, Undefined}}
+    end.
+
+-spec find_function({module(), atom(), [term()]}) -> ok | {undefined_function, mfa()}.
+find_function({Module, Function, Arguments}) ->
+    _ = code:ensure_loaded(Module),
+    case erlang:function_exported(Module, Function, length(Arguments)) of
+        true -> ok;
+        false -> {undefined_function, {Module, Function, length(Arguments)}}
+    end.
+
+%% @doc Adds the host, and the context of the callback that has just returned.
+-spec complete(setting(), #run{}, config()) -> setting().
+complete(Setting, #run{metadata = Metadata}, Config) ->
+    Context = holt_entity_carrier:capture(Config),
+    Setting#{context := Context, metadata := Metadata, host := host(Config)}.
+
+%% @doc Returns this member, or `none' if it is stopping and so starts no task.
+-spec host(config()) -> holt_entity_tasks:host() | none.
+host(#{name := Type} = Config) ->
+    IsStopping = holt_node_stop:is_stopping() orelse holt_entity_drain:has_begun(Type),
+    case actors([node()], Config) of
+        [Own] when not IsStopping -> Own;
+        _ -> none
+    end.
+
+%% @doc Returns the hosts of a row's running tasks that do not count as lost.
+-spec hosts(holt_entity_row:row(), config()) -> [holt_entity_tasks:host()].
+hosts(#{schedule := Schedule}, Config) ->
+    Tasks = maps:values(holt_entity_schedule:tasks(Schedule)),
+    Running = [{Host, Delays} || #{stage := {running, Host}, delays := Delays} <- Tasks],
+    [Host || {Host, Delays} <- lists:usort(Running), not is_lost(Host, Delays, Config)].
+
+%% Entities fail over as soon as either instance has lost their node.  A host that this member has
+%% never met is usually the run of the node that this one replaces.
+-spec is_lost(holt_entity_tasks:host(), Delays :: non_neg_integer(), config()) -> boolean().
+is_lost(Host, Delays, #{name := Type, supervisor := Sup} = Config) ->
+    %% In this order, a host that is just leaving is found in one of the two.
+    IsMember = lists:member(Host, actors(holt_entity_names:member_nodes(Type), Config)),
+    case [Its || #{actor := Actor} = Its <- holt_view:all(Sup), Actor =:= Host] of
+        [#{paused := IsPaused}] ->
+            not (IsMember orelse IsPaused);
+        [] ->
+            HasLeft = holt_task_departures:has_left(Host, Sup),
+            not (HasLeft orelse (Delays < ?TAKEOVERS_MAX andalso overlaps_stranger(Config)))
+    end.
+
+%% A node that has halted wrote nothing after its replacement had started.
+-spec overlaps_stranger(config()) -> boolean().
+overlaps_stranger(#{features := #{fellow_writers := _}, name := Type, store := Store}) ->
+    Peers = [atom_to_binary(Node) || Node <- holt_view:nodes(holt_view:others(Type))],
+    case holt_entity_store:use_repeatedly(Store, fellow_writers, []) of
+        {ok, Writers} -> Writers -- Peers =/= [];
+        {error, _Unknown} -> true
+    end;
+overlaps_stranger(_OtherStore) ->
+    false.
+
+%% An actor is new at each start, also under the same node name.
+-spec actors([node()], config()) -> [holt_nif:actor()].
+actors(Nodes, #{supervisor := Sup}) ->
+    case holt_nif:children_members(Sup) of
+        {invalid, _} -> [];
+        Members -> [Actor || {{_, Node}, Actor, _, _} <- Members, lists:member(Node, Nodes)]
+    end.

@@ -1,0 +1,135 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.ReleasedApiTest do
+  # Everything that a release made public must still exist. test/released has one directory per
+  # release, which lists what that release added. No change removes a line.
+  use ExUnit.Case, async: true
+
+  @root Path.expand("../../..", __DIR__)
+
+  test "Erlang and Elixir functions, macros and callbacks exist" do
+    assert Enum.reject(released("beam.txt"), &exists?/1) == []
+  end
+
+  test "the changelog begins with this version, and each earlier one has its lists" do
+    changelog = File.read!(Path.join(@root, "CHANGELOG.md"))
+    [current | earlier] = for [_, version] <- Regex.scan(~r/^## (\S+)/m, changelog), do: version
+
+    assert current == to_string(Application.spec(:holt, :vsn))
+    assert Enum.sort(earlier) == Enum.sort(File.ls!(Path.join(@root, "test/released")))
+
+    for version <- earlier do
+      commit = File.read!(Path.join([@root, "test/released", version, "commit"]))
+      assert changelog =~ ~r/^## #{version}\n\nCommit .*`#{String.slice(commit, 0, 8)}`/m
+    end
+
+    for program <- ["holt", "holtd"] do
+      assert run(program, ["--version"]) == {"#{program} #{current}\n", 0}
+    end
+  end
+
+  test "behaviours require no new callback" do
+    callbacks =
+      for ["callback", module, name, arity] <- released("beam.txt") do
+        {String.to_atom(module), {String.to_atom(name), String.to_integer(arity)}}
+      end
+
+    for {module, known} <- Enum.group_by(callbacks, &elem(&1, 0), &elem(&1, 1)) do
+      required = module.behaviour_info(:callbacks) -- module.behaviour_info(:optional_callbacks)
+      assert {module, required -- known} == {module, []}
+    end
+  end
+
+  test "C declarations keep their types and link" do
+    assert compile_c(released("c.txt")) == {"", 0}
+  end
+
+  test "the C client library's declarations keep their types" do
+    flags = ["-fsyntax-only", "-Ic_src/libclient", "-isystem", "#{:code.root_dir()}/usr/include"]
+    assert compile_c(released("client.txt"), flags) == {"", 0}
+  end
+
+  test "a changed C declaration is detected" do
+    headers = for ["header", _] = header <- released("c.txt"), do: header
+
+    for line <- [
+          "symbol holt_ring_owner void (void)",
+          "field holt_ring_member weight uint64_t",
+          "typedef holt_sample_fn int",
+          "enum HOLT_METRIC_COUNTER 7",
+          "macro HOLT_REMOVED"
+        ] do
+      [_kind, name | _] = declaration = String.split(line)
+      assert {output, 1} = compile_c(headers ++ [declaration])
+      assert output =~ name
+    end
+  end
+
+  test "holt and holtd accept their flags" do
+    for ["flag", program | arguments] <- released("cli.txt") do
+      assert {_, {_, 0}} = {arguments, run(program, arguments ++ ["--version"])}
+    end
+
+    for program <- ["holt", "holtd"], do: assert({_, 2} = run(program, ~w(--unknown --version)))
+  end
+
+  # holt checks the command and its arguments before it reads the cookie file.
+  test "holt accepts its commands" do
+    cookie = ["--cookie-file", Path.join(@root, "no-such-cookie")]
+
+    for ["command" | arguments] <- released("cli.txt") do
+      {output, _status} = run("holt", cookie ++ arguments)
+      assert output =~ "no-such-cookie"
+    end
+
+    refute elem(run("holt", cookie ++ ["unknown"]), 0) =~ "no-such-cookie"
+  end
+
+  defp released(file) do
+    [_ | _] =
+      for path <- Path.wildcard(Path.join([@root, "test/released/*", file])),
+          line <- File.stream!(path),
+          do: String.split(line)
+  end
+
+  defp exists?([kind, module, name, arity]) do
+    module = String.to_atom(module)
+
+    defined =
+      case kind do
+        "function" -> module.module_info(:exports)
+        "macro" -> module.__info__(:macros)
+        "callback" -> module.behaviour_info(:callbacks)
+      end
+
+    {String.to_atom(name), String.to_integer(arity)} in defined
+  end
+
+  defp run(program, arguments) do
+    System.cmd(Path.join([@root, "priv", program]), arguments, stderr_to_stdout: true)
+  end
+
+  defp compile_c(declarations, flags \\ ["_build/native/libholt.a"]) do
+    program = Path.join(System.tmp_dir!(), "holt_released_api_#{System.pid()}")
+    source = program <> ".c"
+    on_exit(fn -> Enum.each([program, source], &File.rm/1) end)
+    File.write!(source, [Enum.map(declarations, &c_check/1), "int main(void) { return 0; }\n"])
+    arguments = ["-std=c11", "-Iinclude", "-o", program, source | flags]
+    System.cmd("cc", arguments, cd: @root, stderr_to_stdout: true)
+  end
+
+  defp c_check(["header", name]), do: "#include <#{name}>\n"
+  defp c_check(["macro", name]), do: "#ifndef #{name}\n#error #{name}\n#endif\n"
+  defp c_check(["enum", name, value]), do: c_assert("#{name} == #{value}", name)
+  defp c_check(["typedef", name | type]), do: c_type(name, type)
+  defp c_check(["field", struct, name | type]), do: c_type("((struct #{struct} *)0)->#{name}", type)
+
+  defp c_check(["symbol", name | type]) do
+    [c_type(name, type), "__typeof__(#{name}) *link_#{name} = &#{name};\n"]
+  end
+
+  defp c_type(name, type) do
+    c_assert("__builtin_types_compatible_p(__typeof__(#{name}), #{Enum.join(type, " ")})", name)
+  end
+
+  defp c_assert(condition, name), do: ~s[_Static_assert(#{condition}, "#{name} has changed");\n]
+end
