@@ -98,7 +98,7 @@ prep_stop(State) ->
 %% The entity types go together, since each may have to wait for a handler.
 -spec evacuate() -> ok.
 evacuate() ->
-    HandOver = fun(Name) -> holt_entity_children:hand_over(Name, evacuate) end,
+    HandOver = fun(Name) -> holt_children_and_entities:hand_over(Name, evacuate) end,
     OfTypes = [Sup || #{supervisor := Sup} <- holt_entity_config:hosted()],
     lists:foreach(HandOver, [Name || {Name, _OrphanMs} <- holt_nif:instances()] -- OfTypes),
     _ = holt_parallel:map(HandOver, OfTypes, holt_deadline:timeout_ms(infinity)),

@@ -27,7 +27,7 @@
     version := non_neg_integer(),
     %% Returns the version of the code that is loaded now.
     version_fun := fun(() -> term()) | none,
-    kind := holt_entity_outbox:kind(),
+    kind := holt_stored_casts:kind(),
     features := holt_store_features:features(),
     row_bytes_max := pos_integer(),
     store_ms := pos_integer(),
@@ -269,7 +269,7 @@ version(#{version := Known, version_fun := Fun}) ->
     end.
 
 %% @doc Returns a type's name in the store.
--spec kind(module()) -> holt_entity_outbox:kind().
+-spec kind(module()) -> holt_stored_casts:kind().
 kind(Type) ->
     case find(Type) of
         #{kind := Kind} -> Kind;
@@ -278,7 +278,7 @@ kind(Type) ->
 
 %% @doc Returns the type that has taken over the rows of one that this node does not know.  While
 %% the node boots, that one may be yet to start, with the same name in another table.
--spec renamed(module(), holt_entity_outbox:kind()) -> module().
+-spec renamed(module(), holt_stored_casts:kind()) -> module().
 renamed(Type, Kind) ->
     case is_map(find(Type)) orelse holt_elsewhere:is_booting() of
         true -> Type;

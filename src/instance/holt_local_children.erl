@@ -15,7 +15,7 @@
 list(Name) ->
     Config = holt_children:config(Name),
     Add = fun(Id, Owner, Value, Children) -> describe(Id, Owner, Value, Config) ++ Children end,
-    case holt_child:fold(Name, Add, holt_entity_children:list_local(Name)) of
+    case holt_child:fold(Name, Add, holt_children_and_entities:list_local(Name)) of
         {invalid, _Stopped} -> [];
         Children -> Children
     end.

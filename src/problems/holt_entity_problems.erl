@@ -12,7 +12,7 @@
 
 -type text() :: unicode:chardata().
 -type config() :: holt_entity_config:config().
--type handler() :: {Since :: integer(), holt_entity_outbox:address(), pid()}.
+-type handler() :: {Since :: integer(), holt_stored_casts:address(), pid()}.
 
 %% @doc Returns the age of the oldest handler, alarm and cast of each type that has any.
 -spec ages(UnixMs :: integer()) -> #{{handler | alarm | cast, module()} => non_neg_integer()}.
@@ -164,7 +164,7 @@ turns(_Unlimited) ->
     "".
 
 %% A slow database overloads all types, so they share one problem.
--spec overloaded([holt_entity_outbox:address()]) -> [holt_problems:finding()].
+-spec overloaded([holt_stored_casts:address()]) -> [holt_problems:finding()].
 overloaded([]) ->
     [];
 overloaded([{First, Id} | _] = Entities) ->

@@ -347,7 +347,7 @@ terminate_children(Sup) ->
 -spec clear(Supervisor :: atom()) -> ok | holt_nif:invalid().
 clear(Sup) ->
     Name = holt_parts:supervisor(Sup),
-    Entities = [Id || {Id, _, _, _} <- holt_entity_children:list(Name)],
+    Entities = [Id || {Id, _, _, _} <- holt_children_and_entities:list(Name)],
     case holt_child:fold(Name, fun(Id, _Owner, _Value, Ids) -> [Id | Ids] end, Entities) of
         {invalid, Cause} -> {invalid, Cause};
         Ids -> lists:foreach(fun(Id) -> terminate_child(Name, Id) end, Ids)

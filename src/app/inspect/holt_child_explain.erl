@@ -28,7 +28,7 @@ explain(Name, Child) ->
 
 -spec by_pid_or_id(atom(), pid() | term()) -> result().
 by_pid_or_id(Name, Pid) when is_pid(Pid) ->
-    by_found(Name, holt_entity_children:id_of(Name, Pid));
+    by_found(Name, holt_children_and_entities:id_of(Name, Pid));
 by_pid_or_id(Name, Id) ->
     by_id(Name, Id).
 
@@ -89,7 +89,7 @@ explanation(Name, Id, Member) ->
 
 -spec without_record(atom(), term()) -> result().
 without_record(Name, Id) ->
-    case holt_entity_children:find(Name, Id) of
+    case holt_children_and_entities:find(Name, Id) of
         {ok, Id, Pid} -> entity(Name, Id, Pid);
         _ -> first_start(Name, Id)
     end.
@@ -99,7 +99,7 @@ entity(Name, Id, Pid) ->
     (explanation(Name, Id, {Name, node(Pid)}))#{
         state := running,
         pid := Pid,
-        confirmed := holt_entity_children:is_confirmed(Name, Id, Pid, ?INFO_MS),
+        confirmed := holt_children_and_entities:is_confirmed(Name, Id, Pid, ?INFO_MS),
         restarts => 0,
         reason => none
     }.

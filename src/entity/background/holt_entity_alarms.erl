@@ -296,7 +296,7 @@ first_item(Stored, Due) ->
         Alarm -> holt_entity_repair:item(Alarm, holt_entity_schedule:time(Alarm, Stored))
     end.
 
--spec ask(wake | tend, holt_entity_outbox:address()) -> holt_target:result().
+-spec ask(wake | tend, holt_stored_casts:address()) -> holt_target:result().
 ask(wake, Entity) ->
     holt_target_entity:deliver(Entity, wake, ?WAKE_MS);
 ask(tend, Entity) ->
@@ -305,7 +305,7 @@ ask(tend, Entity) ->
         Failure -> Failure
     end.
 
--spec cause(holt_entity_outbox:address(), Why :: term()) -> entity | outage.
+-spec cause(holt_stored_casts:address(), Why :: term()) -> entity | outage.
 cause(Entity, Why) ->
     case holt_target_entity:is_outage(Entity, Why) of
         true -> outage;

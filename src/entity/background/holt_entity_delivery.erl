@@ -1,8 +1,8 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc The processes that send an entity's requests about streams, so that it never waits for
-%% another entity: a courier for each open stream, which {@link holt_entity_courier} directs, and
-%% one process for an audit.  They send it `{holt_entity_delivery, Event}'.
+%% another entity: a courier for each open stream, which {@link holt_stored_cast_sender} directs,
+%% and one process for an audit.  They send it `{holt_entity_delivery, Event}'.
 -module(holt_entity_delivery).
 
 %% For the entity
@@ -19,8 +19,8 @@
 %% The time to find the receiver.  A batch in its mailbox waits there as long as it lives.
 -define(ATTEMPT_MS, 5000).
 
--type stream() :: holt_entity_outbox:stream().
--type address() :: holt_entity_outbox:address().
+-type stream() :: holt_stored_casts:stream().
+-type address() :: holt_stored_casts:address().
 -type couriers() :: #{stream() => {pid(), Monitor :: reference()}}.
 
 -record(data, {
@@ -28,12 +28,12 @@
     entity :: pid(),
     writer :: pid(),
     receiver :: address(),
-    kind :: holt_entity_outbox:kind(),
+    kind :: holt_stored_casts:kind(),
     stream :: stream(),
     %% The last number and the time of each parcel that has not been applied.
     times = queue:new() :: queue:queue({pos_integer(), UnixMs :: integer()}),
     head = none :: holt_oldest:head(),
-    courier :: holt_entity_courier:courier()
+    courier :: holt_stored_cast_sender:courier()
 }).
 
 %%--------------------------------------------------------------------
@@ -41,7 +41,7 @@
 
 %% @doc Returns the replies that take releases to their couriers, and starts those if necessary.
 -spec address([holt_entity_effects:release()], Sender :: address(), Writer :: pid(), couriers()) ->
-    {[holt_writer_copy:waiter()], couriers()}.
+    {[holt_writer_entity:waiter()], couriers()}.
 address(Releases, Sender, Writer, Couriers) ->
     Address = fun({Stream, Message}, Before) ->
         {Pid, After} = courier(Stream, Message, {Sender, Writer}, Before),
@@ -51,13 +51,15 @@ address(Releases, Sender, Writer, Couriers) ->
     lists:mapfoldl(Address, Couriers, Releases).
 
 %% A courier that waits for its receiver reads no messages.
--spec with_time(Order) -> Order | {parcel, holt_entity_outbox:parcel(), UnixMs :: integer()} when
-    Order :: holt_entity_courier:order().
+-spec with_time(Order) -> Order | {parcel, holt_stored_casts:parcel(), UnixMs :: integer()} when
+    Order :: holt_stored_cast_sender:order().
 with_time({parcel, Parcel}) -> {parcel, Parcel, os:system_time(millisecond)};
 with_time(Order) -> Order.
 
--spec courier(stream(), holt_entity_courier:order(), {address(), Writer :: pid()}, couriers()) ->
-    {pid(), couriers()}.
+-spec courier(stream(), holt_stored_cast_sender:order(), Sender, couriers()) ->
+    {pid(), couriers()}
+when
+    Sender :: {address(), Writer :: pid()}.
 courier(Stream, close, _Owner, Couriers) ->
     {{Pid, Monitor}, Others} = maps:take(Stream, Couriers),
     true = demonitor(Monitor),
@@ -72,7 +74,7 @@ courier(Stream, {parcel, #{receiver := Receiver, kind := Kind}}, {Sender, Writer
         receiver = Receiver,
         kind = Kind,
         stream = Stream,
-        courier = holt_entity_courier:new(Receiver, Stream, closing(Sender))
+        courier = holt_stored_cast_sender:new(Receiver, Stream, closing(Sender))
     },
     {Pid, _} = Started = spawn_opt(?MODULE, deliver, [Data], [{monitor, [{tag, ?MODULE}]}]),
     {Pid, Couriers#{Stream => Started}}.
@@ -142,18 +144,18 @@ ask_senders(Entity, Streams) ->
 
 -spec ask(Entity :: pid(), stream()) -> ok.
 ask(Entity, Stream) ->
-    {Sender, Kind} = holt_entity_outbox:sender(Stream),
+    {Sender, Kind} = holt_stored_casts:sender(Stream),
     case request(Sender, Kind, holt_entity_protocol:audit(Stream)) of
         {ok, {_Pid, confirmed}} -> holt_target_entity:return_ticket(Entity, {stream, Stream});
         _OpenOrUnknown -> ok
     end.
 
--spec request(address(), holt_entity_outbox:kind(), holt_entity_protocol:operation()) ->
+-spec request(address(), holt_stored_casts:kind(), holt_entity_protocol:operation()) ->
     holt_target:result().
 request(Entity, Kind, Operation) ->
     holt_target_entity:deliver(current_address(Entity, Kind), Operation, ?ATTEMPT_MS).
 
--spec current_address(address(), holt_entity_outbox:kind()) -> address().
+-spec current_address(address(), holt_stored_casts:kind()) -> address().
 current_address({Type, Id}, Kind) ->
     {holt_entity_config:renamed(Type, Kind), Id}.
 
@@ -199,13 +201,14 @@ loop(#data{entity = Entity, courier = Courier} = Data) ->
             loop(step(sender_exited, Data));
         _Late ->
             loop(Data)
-    after holt_entity_courier:wait_ms(holt_deadline:new(0), Courier) -> loop(step(timeout, Data))
+    after holt_stored_cast_sender:wait_ms(holt_deadline:new(0), Courier) ->
+        loop(step(timeout, Data))
     end.
 
 %% A row has only the time of a stream's first cast.  The others that were loaded count from then.
--spec add_time(holt_entity_outbox:parcel(), UnixMs :: integer(), #data{}) -> #data{}.
+-spec add_time(holt_stored_casts:parcel(), UnixMs :: integer(), #data{}) -> #data{}.
 add_time(#{first := First, casts := Casts, stream := Stream}, Ms, #data{times = Times} = Data) ->
-    Opened = [{1, min(Ms, holt_entity_outbox:opened_ms(Stream))} || First =:= 1],
+    Opened = [{1, min(Ms, holt_stored_casts:opened_ms(Stream))} || First =:= 1],
     Longer = lists:foldl(fun queue:in/2, Times, Opened ++ [{First + length(Casts) - 1, Ms}]),
     note_head(0, Data#data{times = Longer}).
 
@@ -233,13 +236,13 @@ resume_pause(#data{stream = Stream} = Data) ->
 is_move(Reason) ->
     Reason =:= shutdown orelse Reason =:= {shutdown, process_redistribution}.
 
--spec step(holt_entity_courier:event(), #data{}) -> #data{}.
+-spec step(holt_stored_cast_sender:event(), #data{}) -> #data{}.
 step(Event, #data{courier = Courier} = Data) ->
-    {Next, Effects} = holt_entity_courier:step(Event, holt_deadline:new(0), Courier),
-    _ = put(?MODULE, {Data#data.sender, holt_entity_courier:queued(Next)}),
+    {Next, Effects} = holt_stored_cast_sender:step(Event, holt_deadline:new(0), Courier),
+    _ = put(?MODULE, {Data#data.sender, holt_stored_cast_sender:queued(Next)}),
     lists:foldl(fun execute/2, Data#data{courier = Next}, Effects).
 
--spec execute(holt_entity_courier:effect(), #data{}) -> #data{}.
+-spec execute(holt_stored_cast_sender:effect(), #data{}) -> #data{}.
 execute({deliver, Delivery}, Data) ->
     %% An earlier callback may have cast without a change.
     _ = await_unsaved(Data#data.entity, Data#data.receiver, holt_deadline:timeout_ms(infinity)),
@@ -262,7 +265,7 @@ execute(Effect, Data) ->
     ok = perform(Effect, Data),
     Data.
 
--spec perform(holt_entity_courier:effect(), #data{}) -> ok.
+-spec perform(holt_stored_cast_sender:effect(), #data{}) -> ok.
 perform(confirm, #data{entity = Entity, writer = Writer}) ->
     holt_writer:confirm(Writer, Entity, {{self(), ?MODULE}, confirmed, courier});
 perform({report, _} = Event, #data{entity = Entity}) ->

@@ -13,7 +13,7 @@
 %% The erasure ends by itself at its deadline, and has this time to say why.
 -define(GRACE_MS, 1000).
 
--type address() :: holt_entity_outbox:address().
+-type address() :: holt_stored_casts:address().
 -type erasure() :: holt_entity_erasure:erasure().
 -type deadline() :: holt_deadline:deadline().
 -type failure() :: {exit, Why :: term()} | holt_nif:invalid().
@@ -84,7 +84,7 @@ not_discarded({Type, Id}, Why) ->
 
 %% @private
 %% A failure is reported only at the deadline, so that the other receivers get all of the time.
--spec skip(pid(), {address(), holt_entity_outbox:kind(), holt_entity_erasure:skip()}, deadline()) ->
+-spec skip(pid(), {address(), holt_stored_casts:kind(), holt_entity_erasure:skip()}, deadline()) ->
     ok.
 skip(Owner, {{Type, Id}, Kind, {Stream, _, _} = Skip}, Deadline) ->
     Receiver = {holt_entity_config:renamed(Type, Kind), Id},

@@ -23,10 +23,10 @@
 %% A larger reason is kept without its data.
 -define(REASON_BYTES_MAX, 4096).
 
--type address() :: holt_entity_outbox:address().
+-type address() :: holt_stored_casts:address().
 -type ref() :: {Sender :: address(), holt_entity_repair:item()}.
 -type key() ::
-    {cast, holt_entity_outbox:stream()} | {alarm, {address(), holt_entity_schedule:key()}}.
+    {cast, holt_stored_casts:stream()} | {alarm, {address(), holt_entity_schedule:key()}}.
 -type failure() :: #{
     receiver := address(),
     %% As an external term.
@@ -137,7 +137,7 @@ renew(Key, Ms) ->
     ok.
 
 %% @doc Returns how the first cast of a stream has last failed on this node.
--spec failure(holt_entity_outbox:stream()) -> {ok, holt_entity_courier:failure()} | none.
+-spec failure(holt_stored_casts:stream()) -> {ok, holt_stored_cast_sender:failure()} | none.
 failure(Stream) ->
     case lookup({cast, Stream}) of
         [#entry{ref = {_, {cast, _, Number}}, attempts = Attempts, failure = Failure}] ->
@@ -167,7 +167,7 @@ remove(Entry) ->
     true = if_running(fun() -> ets:delete_object(?MODULE, Entry) end, true),
     ok.
 
--spec forget_stream(holt_entity_outbox:stream()) -> ok.
+-spec forget_stream(holt_stored_casts:stream()) -> ok.
 forget_stream(Stream) ->
     delete({cast, Stream}).
 

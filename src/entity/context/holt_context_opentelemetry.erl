@@ -42,7 +42,7 @@ capture(_Options) ->
     ],
     case Headers of
         [] -> none;
-        _ -> {ok, Headers ++ holt_context_lineage:headers(depth())}
+        _ -> {ok, Headers ++ holt_span_links:headers(depth())}
     end.
 
 -spec depth() -> non_neg_integer().
@@ -62,13 +62,13 @@ capture_alarm(_Options) ->
 -spec restore(headers(), holt_context:handler(), Options :: term()) -> restored().
 restore(Headers, #{callback := Callback} = Handler, _Options) ->
     Sent = extract(Headers),
-    Relation = holt_context_lineage:relation(Callback, has_span(Sent), Headers),
+    Relation = holt_span_links:relation(Callback, has_span(Sent), Headers),
     Context = begin_handler(Relation, Sent, Handler),
     Logged = holt_context_logger:remember(?LOGGER_KEYS),
     {span(Context), otel(otel_ctx, attach, [Context]), Logged}.
 
 %% Returns the handler's context, which has the sender's baggage in any case.
--spec begin_handler(holt_context_lineage:relation(), Sent :: term(), holt_context:handler()) ->
+-spec begin_handler(holt_span_links:relation(), Sent :: term(), holt_context:handler()) ->
     Context :: term().
 begin_handler(none, Sent, _Handler) ->
     Sent;
@@ -132,7 +132,7 @@ saved(Headers, #{result := Result, start_time := Began, duration := Duration} = 
 -spec extract(headers()) -> Context :: term().
 extract(Headers) ->
     Context = otel(otel_propagator_text_map, extract_to, [otel(otel_ctx, new, []), Headers]),
-    case has_span(Context) andalso holt_context_lineage:is_local(Headers) of
+    case has_span(Context) andalso holt_span_links:is_local(Headers) of
         true -> with_span(as_local(span(Context)), Context);
         false -> Context
     end.

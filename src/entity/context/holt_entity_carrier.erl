@@ -153,8 +153,8 @@ note_save(Number, Config, #carrier{restored = Restored, saves = Saves} = Carrier
     Carrier#carrier{saves = New ++ Saves}.
 
 %% @doc Takes the writer's acknowledgement, which covers all earlier jobs.
--spec saved(Number :: non_neg_integer(), holt_writer_copy:result(), term(), config(), carrier()) ->
-    carrier().
+-spec saved(Number, holt_writer_entity:result(), term(), config(), carrier()) -> carrier() when
+    Number :: non_neg_integer().
 saved(_Number, _Result, _Id, _Config, #carrier{saves = []} = Carrier) ->
     Carrier;
 saved(Number, Result, Id, #{name := Type} = Config, #carrier{saves = Saves} = Carrier) ->
@@ -167,7 +167,7 @@ saved(Number, Result, Id, #{name := Type} = Config, #carrier{saves = Saves} = Ca
     Carrier#carrier{saves = Later}.
 
 %% The writer's time is rounded down to a millisecond.  A failed save may have had many statements.
--spec save(holt_writer_copy:result(), Handed :: integer()) -> [map()].
+-spec save(holt_writer_entity:result(), Handed :: integer()) -> [map()].
 save({saved, #{duration := Duration}, Ms}, Handed) ->
     Began = max(Handed, erlang:convert_time_unit(Ms, millisecond, native)),
     [#{result => ok, start_time => Began, duration => Duration}];

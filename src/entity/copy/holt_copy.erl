@@ -78,7 +78,7 @@ is_refused_map(Type) ->
         _Other -> false
     end.
 
--spec last_verdict(module()) -> holt_store_lineage:verdict().
+-spec last_verdict(module()) -> holt_store_identity:verdict().
 last_verdict(Type) ->
     #{host := Host} = holt_entity_config:find(Type),
     holt_store_server:last_verdict(Host).

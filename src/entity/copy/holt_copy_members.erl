@@ -79,7 +79,7 @@ local(Action, Type) ->
         [] -> ok
     end.
 
--spec resurvey(holt_entity_config:config()) -> holt_store_lineage:verdict().
+-spec resurvey(holt_entity_config:config()) -> holt_store_identity:verdict().
 resurvey(#{name := Type, host := Host}) ->
     Before = holt_store_status:verdict(Host),
     After = holt_store_status:resurvey(Host),
@@ -87,7 +87,7 @@ resurvey(#{name := Type, host := Host}) ->
     After.
 
 -spec log_closing(Before :: Verdict, Verdict, module()) -> ok when
-    Verdict :: holt_store_lineage:verdict().
+    Verdict :: holt_store_identity:verdict().
 log_closing(passed, {refused, copying}, Type) ->
     Format = "holt: copy_all closes the entity type ~ts on this node",
     ?LOG_NOTICE(Format, [holt_error:name(Type)], holt_log:meta(Type, #{}));
@@ -118,7 +118,7 @@ drain(Type, BeganMs, Last) ->
             drain(Type, BeganMs, Next)
     end.
 
--spec on_host(action() | refresh, holt_store_lineage:verdict(), holt_entity_config:config()) ->
+-spec on_host(action() | refresh, holt_store_identity:verdict(), holt_entity_config:config()) ->
     result().
 on_host(refresh, _Verdict, _Config) ->
     ok;

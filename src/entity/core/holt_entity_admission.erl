@@ -35,8 +35,8 @@
 %% `store': the writer's queue.  `backlog': the unsent casts.  `failing': those to receivers that
 %% keep failing, and `crashing' if by their own fault.  `row': the largest row that the store takes.
 -type resource() :: store | mailbox | backlog | failing | crashing | row.
--type address() :: holt_entity_outbox:address().
--type outbox() :: holt_entity_outbox:outbox().
+-type address() :: holt_stored_casts:address().
+-type outbox() :: holt_stored_casts:outbox().
 -type verdict() :: run | postpone | refuse | fail.
 
 -spec decide(origin(), Full :: resource() | none) -> verdict().
@@ -71,10 +71,10 @@ store(Works, #request{load = Load, ms = Ms}, #{store_queue_max := Max}) ->
 -spec failing(origin(), [address()], outbox(), holt_entity_config:config()) ->
     failing | crashing | none.
 failing(Origin, Receivers, Outbox, Config) ->
-    Failing = [To || To <- Receivers, holt_entity_outbox:failure(To, Outbox) =/= none],
+    Failing = [To || To <- Receivers, holt_stored_casts:failure(To, Outbox) =/= none],
     {Each, All} = failing_room(Origin, Config),
-    IsCrowded = Failing =/= [] andalso holt_entity_outbox:failing_bytes(Outbox) > All,
-    IsCrashing = fun(Receiver) -> holt_entity_outbox:failure(Receiver, Outbox) =:= crashing end,
+    IsCrowded = Failing =/= [] andalso holt_stored_casts:failing_bytes(Outbox) > All,
+    IsCrashing = fun(Receiver) -> holt_stored_casts:failure(Receiver, Outbox) =:= crashing end,
     case {IsCrowded orelse exceeds(Each, Failing, Outbox), lists:any(IsCrashing, Failing)} of
         {true, true} -> crashing;
         {true, false} -> failing;
@@ -103,11 +103,11 @@ when
 backlog([], _Earlier, _RowBytes, _Config) ->
     none;
 backlog(Receivers, Earlier, RowBytes, #{state_bytes_max := Max}) ->
-    Healthy = [To || To <- Receivers, holt_entity_outbox:failure(To, Earlier) =:= none],
+    Healthy = [To || To <- Receivers, holt_stored_casts:failure(To, Earlier) =:= none],
     IsTooLarge =
         RowBytes > Max andalso
-            holt_entity_outbox:bytes(Earlier) > holt_entity_outbox:failing_bytes(Earlier) andalso
-            RowBytes - holt_entity_outbox:failing_size(Earlier) > Max,
+            holt_stored_casts:bytes(Earlier) > holt_stored_casts:failing_bytes(Earlier) andalso
+            RowBytes - holt_stored_casts:failing_size(Earlier) > Max,
     case IsTooLarge orelse exceeds(Max div ?RECEIVER_SHARE, Healthy, Earlier) of
         true -> backlog;
         false -> none
@@ -115,4 +115,4 @@ backlog(Receivers, Earlier, RowBytes, #{state_bytes_max := Max}) ->
 
 -spec exceeds(Bytes :: non_neg_integer(), [address()], outbox()) -> boolean().
 exceeds(Bytes, Receivers, Outbox) ->
-    lists:any(fun(Receiver) -> holt_entity_outbox:bytes(Receiver, Outbox) > Bytes end, Receivers).
+    lists:any(fun(Receiver) -> holt_stored_casts:bytes(Receiver, Outbox) > Bytes end, Receivers).

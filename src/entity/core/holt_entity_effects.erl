@@ -26,9 +26,9 @@
 -type timer() :: idle | alarm | task | timeout | deferred | tidy | stall | wait | part | leave.
 %% A message to the courier of a stream.  It waits in the writer as a reply does, so the courier
 %% gets it when the row is stored, even during a later callback, and never if the save fails.
--type release() :: {holt_entity_outbox:stream(), holt_entity_courier:order()}.
+-type release() :: {holt_stored_casts:stream(), holt_stored_cast_sender:order()}.
 -type task() :: holt_entity_machine:task().
--type waiter() :: holt_writer_copy:waiter().
+-type waiter() :: holt_writer_entity:waiter().
 
 -spec add(holt_entity_machine:effect(), #machine{}) -> #machine{}.
 add(Effect, #machine{effects = Effects} = Machine) ->
@@ -191,7 +191,7 @@ save({Data, Due, State}, Job, Releases, Machine) ->
 %% @doc Removes the row, and closes its streams.  The token is of no use afterwards.
 -spec remove(holt_entity_state:state(), #job{}, #machine{}) -> #machine{}.
 remove(State, Job, Machine) ->
-    {Closed, Outbox} = holt_entity_outbox:close(all, holt_entity_state:outbox(State)),
+    {Closed, Outbox} = holt_stored_casts:close(all, holt_entity_state:outbox(State)),
     {Number, Sent} = submit(Job#job{operation = delete}, [{S, close} || S <- Closed], Machine),
     Sent#machine{
         state = holt_entity_state:removed(holt_entity_state:set_outbox(Outbox, State)),

@@ -24,10 +24,10 @@
 
 -export_type([erasure/0, unsent/0, skip/0, drop/0]).
 
--type stream() :: holt_entity_outbox:stream().
--type address() :: holt_entity_outbox:address().
+-type stream() :: holt_stored_casts:stream().
+-type address() :: holt_stored_casts:address().
 -type proof() :: holt_entity_inbox:proof().
--type unsent() :: {stream(), address(), holt_entity_outbox:kind(), Last :: pos_integer()}.
+-type unsent() :: {stream(), address(), holt_stored_casts:kind(), Last :: pos_integer()}.
 -type skip() :: {stream(), proof(), Last :: pos_integer()}.
 %% The casts that are in question, and whether their receiver has skipped them.
 -type drop() :: [{stream(), Last :: pos_integer(), IsSkipped :: boolean()}].
@@ -51,7 +51,7 @@ new(Unsent) ->
     }.
 
 %% @doc Returns what to send to the receivers.
--spec take_skips(erasure()) -> {[{address(), holt_entity_outbox:kind(), skip()}], erasure()}.
+-spec take_skips(erasure()) -> {[{address(), holt_stored_casts:kind(), skip()}], erasure()}.
 take_skips(#erasure{open = Open, skips = Skips} = Erasure) ->
     Requests = [
         {Receiver, Kind, {Stream, Proof, Last}}

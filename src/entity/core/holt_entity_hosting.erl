@@ -51,7 +51,7 @@
     has_quorum := boolean(),
     %% A local map has yet to get the entries of its peers.
     is_restoring := boolean(),
-    rows := holt_store_lineage:verdict(),
+    rows := holt_store_identity:verdict(),
     own := member(),
     %% The weight that the user has set, which a drain does not change.
     given_weight := non_neg_integer(),

@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc What an entity has applied of the stored casts to it: the last number of each open stream
-%% ({@link holt_entity_outbox}).  That number is stored in the same write as the cast's change.
+%% ({@link holt_stored_casts}).  That number is stored in the same write as the cast's change.
 %%
 %% A closed stream is forgotten, and the whole row may be removed.  An outdated copy of the sender
 %% can still deliver its casts, after any length of time.  So an entity cannot know whether a stream
@@ -30,7 +30,7 @@
 %% An entity stays active so long for the answer to a challenge, which its successor would refuse.
 -define(PROOF_MS, 30000).
 
--type stream() :: holt_entity_outbox:stream().
+-type stream() :: holt_stored_casts:stream().
 -type proof() :: term() | none.
 
 -record(inbox, {

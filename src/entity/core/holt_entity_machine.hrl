@@ -37,7 +37,7 @@
     preload = none ::
         none
         | {running, pos_integer(), BeganMs :: integer()}
-        | {done, pos_integer(), holt_writer_copy:result()},
+        | {done, pos_integer(), holt_writer_entity:result()},
     %% The request whose change has stopped the previous copy.
     rejection = none :: holt_writer_rejections:rejection() | none,
     saves :: holt_entity_saves:saves(),

@@ -29,7 +29,7 @@
 %% It is `unused' unless the entity has a place, or has asked for one or is about to.
 -type parking() :: #parking{} | unused.
 %% The casts that a call waits for: the ordinary ones of a node, or the stored ones of an entity.
--type waiting() :: {node, node()} | {entity, holt_entity_outbox:address()}.
+-type waiting() :: {node, node()} | {entity, holt_stored_casts:address()}.
 
 -spec may_run(#request{}, #machine{}) -> boolean().
 may_run(_Request, #machine{config = #{concurrency := infinity}}) -> true;
@@ -161,7 +161,7 @@ hurry(Waiting, Machine) ->
 
 -spec source(#request{}) -> waiting() | none.
 source(#request{operation = {stream, {Stream, _, _, _}}}) ->
-    {entity, element(1, holt_entity_outbox:sender(Stream))};
+    {entity, element(1, holt_stored_casts:sender(Stream))};
 source(#request{operation = {casts, _}, from = {Courier, _}}) when is_pid(Courier) ->
     {node, node(Courier)};
 source(_Alarm) ->

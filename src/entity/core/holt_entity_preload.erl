@@ -25,7 +25,7 @@ start(Request, #machine{config = Config, now = #now{ms = Now}} = Machine) ->
 
 %% @doc Keeps the writer's result.  A failure would soon be out of date, so the entity then stops
 %% unless a request comes.
--spec finished(holt_writer_copy:result(), #machine{}) -> #machine{}.
+-spec finished(holt_writer_entity:result(), #machine{}) -> #machine{}.
 finished(Result, #machine{preload = {running, Number, _}, saves = Saves} = Machine) ->
     Done = Machine#machine{
         waits = none,
@@ -40,7 +40,7 @@ finished(Result, #machine{preload = {running, Number, _}, saves = Saves} = Machi
 %% @doc Has a request wait for the load, and returns its result if that has come.  The request need
 %% not be the expected one, so the limits of that must not refuse it.
 -spec take(#request{}, #machine{}) ->
-    {waits | again, #machine{}} | {done, pos_integer(), holt_writer_copy:result(), #machine{}}.
+    {waits | again, #machine{}} | {done, pos_integer(), holt_writer_entity:result(), #machine{}}.
 take(Request, #machine{preload = {running, Number, BeganMs}} = Machine) ->
     Waiting = Request#request{is_checked = serves_as_check(BeganMs, Request, Machine)},
     {waits, holt_entity_effects:wait({load, Number}, Waiting, Machine)};

@@ -17,7 +17,7 @@
 -type operation() :: {repair, retry | discard, item()}.
 %% A cast is named only while it is the first of its stream, so all before it are applied.
 -type item() ::
-    {cast, holt_entity_outbox:stream(), Number :: pos_integer()}
+    {cast, holt_stored_casts:stream(), Number :: pos_integer()}
     | {alarm, (Due :: integer()) | {Due :: integer(), Name :: term()}}.
 
 %% @doc A task has the form of a named alarm, which release 0.7.0 can list.
@@ -42,7 +42,7 @@ repair(#request{operation = {repair, Action, Item}} = Request, #machine{state = 
 -spec find(retry | discard, item(), holt_entity_state:state()) ->
     {ok, holt_entity_machine:discarded()} | error.
 find(_Action, {cast, Stream, Number}, State) ->
-    case holt_entity_outbox:find(Stream, Number, holt_entity_state:outbox(State)) of
+    case holt_stored_casts:find(Stream, Number, holt_entity_state:outbox(State)) of
         {ok, Receiver, Cast} -> {ok, {cast, Receiver, Cast}};
         error -> error
     end;
@@ -89,7 +89,7 @@ retry({alarm, _Due}, {alarm, Key}, #machine{state = State} = Machine) ->
 discard({cast, Stream, Number}, {cast, Receiver, _} = Found, Request, Machine) ->
     #machine{state = State} = Machine,
     Report = {Receiver, Stream, Number, moving},
-    {true, Outbox} = holt_entity_outbox:report(Report, holt_entity_state:outbox(State)),
+    {true, Outbox} = holt_stored_casts:report(Report, holt_entity_state:outbox(State)),
     Next = Machine#machine{state = holt_entity_state:set_outbox(Outbox, State)},
     save(Found, [{Stream, {skip, Number}}], Request, Next);
 discard({alarm, _Due}, {alarm, Key} = Found, Request, #machine{state = State} = Machine) ->

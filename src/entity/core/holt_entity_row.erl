@@ -15,7 +15,7 @@
 %% ```
 %%   {DeadlineMs, Unique}      a receipt (holt_entity_receipts)
 %%   {0, marks}                the marks, below
-%%   {Atom, _}                 unsent casts (holt_entity_outbox), and what has been applied of
+%%   {Atom, _}                 unsent casts (holt_stored_casts), and what has been applied of
 %%                             others' casts (holt_entity_inbox)
 %% '''
 %%
@@ -65,7 +65,7 @@
     receipts := #{ticket() => receipt()},
     horizon := integer(),
     marks := marks(),
-    outbox := holt_entity_outbox:outbox(),
+    outbox := holt_stored_casts:outbox(),
     inbox := holt_entity_inbox:inbox()
 }.
 
@@ -86,7 +86,7 @@ blank(Version) ->
         receipts => #{},
         horizon => 0,
         marks => #{blank => true},
-        outbox => holt_entity_outbox:new(),
+        outbox => holt_stored_casts:new(),
         inbox => holt_entity_inbox:new()
     }.
 
@@ -100,7 +100,7 @@ placeholder() ->
 -spec without_backlog(row()) -> row().
 without_backlog(Row) ->
     Bare = holt_entity_schedule:without_outcomes(Row),
-    Bare#{outbox := holt_entity_outbox:new(), inbox := holt_entity_inbox:new()}.
+    Bare#{outbox := holt_stored_casts:new(), inbox := holt_entity_inbox:new()}.
 
 -spec encode(row()) -> binary().
 encode(#{schedule := Schedule} = Row) ->
@@ -130,7 +130,7 @@ from_tuple({Version, State, Alarm, Entries, Horizon}, Schedule) ->
         receipts => maps:filter(fun is_receipt/2, Entries),
         horizon => Horizon,
         marks => maps:get(?MARKS, Entries, #{}),
-        outbox => holt_entity_outbox:from_entries(Entries),
+        outbox => holt_stored_casts:from_entries(Entries),
         inbox => holt_entity_inbox:from_entries(Entries)
     }.
 
@@ -168,7 +168,7 @@ unpack(Row) ->
 
 -spec entries(row()) -> map().
 entries(#{receipts := Receipts, marks := Marks, outbox := Outbox, inbox := Inbox}) ->
-    Casts = maps:merge(holt_entity_inbox:to_entries(Inbox), holt_entity_outbox:to_entries(Outbox)),
+    Casts = maps:merge(holt_entity_inbox:to_entries(Inbox), holt_stored_casts:to_entries(Outbox)),
     case map_size(Marks) of
         0 -> maps:merge(Casts, Receipts);
         _ -> maps:merge(Casts#{?MARKS => Marks}, Receipts)

@@ -46,7 +46,7 @@
 -define(STALL_MS, 5000).
 
 -type delivery() ::
-    {holt_entity_outbox:stream(), holt_entity_inbox:proof(), First :: pos_integer(), [term(), ...]}.
+    {holt_stored_casts:stream(), holt_entity_inbox:proof(), First :: pos_integer(), [term(), ...]}.
 -type reply() ::
     {applied, Last :: non_neg_integer()}
     | {failed, Last :: non_neg_integer(), Why :: term()}
@@ -68,7 +68,7 @@
 }).
 
 -opaque streams() :: #streams{}.
--type waiter() :: holt_writer_copy:waiter().
+-type waiter() :: holt_writer_entity:waiter().
 
 -spec new() -> streams().
 new() ->
@@ -152,7 +152,7 @@ skip({Stream, Proof, Number}, Request, #machine{state = State} = Machine) ->
 -spec admit(Stream, holt_entity_inbox:proof(), UpTo :: pos_integer(), #request{}, #machine{}) ->
     {ok, Last :: non_neg_integer()} | {answered, #machine{}}
 when
-    Stream :: holt_entity_outbox:stream().
+    Stream :: holt_stored_casts:stream().
 admit(Stream, Proof, UpTo, Request, #machine{config = Config, state = State} = Machine) ->
     Max = max(1, map_get(state_bytes_max, Config) div ?BYTES_PER_STREAM),
     case holt_entity_inbox:admit(Stream, Proof, Max, holt_entity_state:inbox(State)) of
@@ -181,7 +181,7 @@ reserve(Request, #machine{state = State, now = #now{unix_ms = Now}} = Machine) -
 
 %% The challenge leaves after the pending writes, so the entity has its token by then.  A courier
 %% and an erasure share one, or each would keep replacing that of the other.
--spec challenge(holt_entity_outbox:stream(), #request{}, #machine{}) -> #machine{}.
+-spec challenge(holt_stored_casts:stream(), #request{}, #machine{}) -> #machine{}.
 challenge(Stream, Request, #machine{state = State, seed = Seed, counter = Counter} = Machine) ->
     Challenge =
         case holt_entity_inbox:challenge_of(Stream, holt_entity_state:inbox(State)) of
@@ -249,7 +249,7 @@ audit(Urgency, #machine{state = State, streams = Streams, now = Now} = Machine) 
     case holt_entity_inbox:count(Inbox) >= Min andalso may_audit(Streams, Now#now.ms - Ms) of
         true ->
             IsOld =
-                fun(Stream) -> abs(Now#now.unix_ms - holt_entity_outbox:opened_ms(Stream)) > Ms end,
+                fun(Stream) -> abs(Now#now.unix_ms - holt_stored_casts:opened_ms(Stream)) > Ms end,
             start_audit(lists:filter(IsOld, holt_entity_inbox:streams(Inbox)), Machine);
         false ->
             Machine
@@ -259,7 +259,7 @@ audit(Urgency, #machine{state = State, streams = Streams, now = Now} = Machine) 
 may_audit(#streams{audit = {ended, Ms}}, Before) -> Ms =< Before;
 may_audit(#streams{audit = Audit}, _Before) -> Audit =:= none.
 
--spec start_audit([holt_entity_outbox:stream()], #machine{}) -> #machine{}.
+-spec start_audit([holt_stored_casts:stream()], #machine{}) -> #machine{}.
 start_audit([], Machine) ->
     audited(Machine);
 start_audit(Old, #machine{streams = Streams} = Machine) ->
@@ -287,7 +287,7 @@ is_busy(#machine{state = State, now = #now{ms = Now}} = Machine) ->
 %% @doc Delivers the casts in a row that has just been loaded.
 -spec resume(#machine{}) -> #machine{}.
 resume(#machine{state = State} = Machine) ->
-    case holt_entity_outbox:parcels(holt_entity_state:outbox(State)) of
+    case holt_stored_casts:parcels(holt_entity_state:outbox(State)) of
         [] ->
             Machine;
         Parcels ->
@@ -297,9 +297,9 @@ resume(#machine{state = State} = Machine) ->
 
 %% @doc Drops the casts that are applied.  The row is written for that only when their courier has
 %% nothing more to do, or cannot go on.
--spec report(holt_entity_courier:report(), #machine{}) -> #machine{}.
+-spec report(holt_stored_cast_sender:report(), #machine{}) -> #machine{}.
 report({_, _, _, Condition} = Report, #machine{state = State, timers = Timers} = Machine) ->
-    {HasShrunk, Outbox} = holt_entity_outbox:report(Report, holt_entity_state:outbox(State)),
+    {HasShrunk, Outbox} = holt_stored_casts:report(Report, holt_entity_state:outbox(State)),
     Reported = holt_entity_state:set_outbox(Outbox, State),
     Next =
         case HasShrunk of
@@ -320,7 +320,7 @@ tidy_ms(_Machine) -> ?TIDY_MS.
 %% sends these replies.
 -spec tidy(all | resting, [waiter()], #request{}, #machine{}) -> #machine{}.
 tidy(Which, Waiters, Request, #machine{state = State} = Machine) ->
-    {Closed, Outbox} = holt_entity_outbox:close(Which, holt_entity_state:outbox(State)),
+    {Closed, Outbox} = holt_stored_casts:close(Which, holt_entity_state:outbox(State)),
     Releases = [{Stream, close} || Stream <- Closed],
     Next = Machine#machine{state = holt_entity_state:set_outbox(Outbox, State)},
     case holt_entity_state:is_untidy(State) of
@@ -337,9 +337,9 @@ save_again(Waiters, Releases, Request, #machine{config = Config, id = Id, now = 
     holt_entity_effects:save({Data, Due, State}, Job, Releases, Machine).
 
 %% @doc Tells a receiver whether a stream is closed.  Only the copy that has the token can know.
--spec answer_audit(holt_entity_outbox:stream(), #request{}, #machine{}) -> #machine{}.
+-spec answer_audit(holt_stored_casts:stream(), #request{}, #machine{}) -> #machine{}.
 answer_audit(Stream, Request, #machine{state = State} = Machine) ->
-    case holt_entity_outbox:is_open(Stream, holt_entity_state:outbox(State)) of
+    case holt_stored_casts:is_open(Stream, holt_entity_state:outbox(State)) of
         true ->
             holt_entity_effects:reply(Request, open, Machine);
         false ->
@@ -352,12 +352,12 @@ answer_audit(Stream, Request, #machine{state = State} = Machine) ->
 -spec drop(holt_entity_erasure:drop(), #request{}, #machine{}) -> #machine{}.
 drop(Asked, Request, #machine{state = State} = Machine) ->
     Before = holt_entity_state:outbox(State),
-    Receivers = maps:from_list([{S, To} || {S, To, _, _} <- holt_entity_outbox:unsent(Before)]),
+    Receivers = maps:from_list([{S, To} || {S, To, _, _} <- holt_stored_casts:unsent(Before)]),
     Unsent = [
         {Receiver, Stream, Last, IsSkipped}
      || {Stream, Last, IsSkipped} <- Asked,
         #{Stream := Receiver} <- [Receivers],
-        holt_entity_outbox:holds(Receiver, Last, Before)
+        holt_stored_casts:holds(Receiver, Last, Before)
     ],
     Reply = {unsent, [Stream || {_, Stream, _, false} <- Unsent]},
     case [{Receiver, Stream, Last, moving} || {Receiver, Stream, Last, true} <- Unsent] of
@@ -371,7 +371,7 @@ drop(Asked, Request, #machine{state = State} = Machine) ->
     end.
 
 %% @doc Sends casts as ordinary ones.  The process's later stored casts wait behind them.
--spec send_unsaved(holt_entity_outbox:casts(), #machine{}) -> #machine{}.
+-spec send_unsaved(holt_stored_casts:casts(), #machine{}) -> #machine{}.
 send_unsaved(Casts, Machine) when map_size(Casts) =:= 0 ->
     Machine;
 send_unsaved(Casts, #machine{config = #{name := Type}, id = Id, streams = Streams} = Machine) ->
@@ -383,15 +383,15 @@ send_unsaved(Casts, #machine{config = #{name := Type}, id = Id, streams = Stream
 -spec may_block_itself(#machine{}) -> boolean().
 may_block_itself(#machine{config = #{name := Type}, id = Id, state = State, streams = Streams}) ->
     Streams#streams.has_cast_to_itself andalso
-        holt_entity_outbox:unsent({Type, Id}, holt_entity_state:outbox(State)) =/= none.
+        holt_stored_casts:unsent({Type, Id}, holt_entity_state:outbox(State)) =/= none.
 
 -spec has_unsent(#machine{}) -> boolean().
 has_unsent(#machine{state = State}) ->
-    State =/= none andalso not holt_entity_outbox:is_empty(holt_entity_state:outbox(State)).
+    State =/= none andalso not holt_stored_casts:is_empty(holt_entity_state:outbox(State)).
 
 -spec moving_bytes(#machine{}) -> non_neg_integer().
 moving_bytes(#machine{config = #{name := Type}, id = Id, state = State}) ->
-    holt_entity_outbox:moving_bytes({Type, Id}, holt_entity_state:outbox(State)).
+    holt_stored_casts:moving_bytes({Type, Id}, holt_entity_state:outbox(State)).
 
 %%--------------------------------------------------------------------
 %% Postponed work

@@ -12,7 +12,7 @@
 %% A limit that no list reaches.
 -define(ALL, (1 bsl 59)).
 
--type address() :: holt_entity_outbox:address().
+-type address() :: holt_stored_casts:address().
 -type first(Item) :: {[Item], Total :: non_neg_integer()}.
 %% The stored casts from or to another entity, with the first one's message.
 -type stream() :: #{
@@ -122,7 +122,7 @@ read(Config, Key) ->
 
 -spec describe(holt_entity_row:row(), module(), Limit :: pos_integer()) -> stored().
 describe(#{marks := Marks, outbox := Outbox} = Row, Type, Limit) ->
-    Streams = lists:map(fun stream/1, holt_entity_outbox:parcels(Outbox)),
+    Streams = lists:map(fun stream/1, holt_stored_casts:parcels(Outbox)),
     Longest = [redact(Stream, To) || #{entity := {To, _}} = Stream <- longest(Streams, Limit)],
     {ok, #{
         has_state => not is_map_key(blank, Marks),
@@ -151,7 +151,7 @@ alarms(#{alarm := Unnamed, schedule := Schedule} = Row) ->
      || {At, Key, Message} <- lists:sort([{Unnamed, unnamed, alarm} | Named]), At =/= none
     ].
 
--spec stream(holt_entity_outbox:parcel()) -> stream().
+-spec stream(holt_stored_casts:parcel()) -> stream().
 stream(#{receiver := {Type, Id}, kind := Kind, casts := [First | _] = Casts}) ->
     Receiver = {holt_entity_config:renamed(Type, Kind), Id},
     #{entity => Receiver, casts => length(Casts), message => binary_to_term(First)}.

@@ -242,7 +242,7 @@ dropped_in_stop(Name, [{First, _} | _] = Counts, Why) ->
 -spec cast_failed(Sender :: Address, Receiver :: Address, Why :: term(), Figures :: map()) ->
     ok
 when
-    Address :: holt_entity_outbox:address().
+    Address :: holt_stored_casts:address().
 cast_failed({Name, Id}, {Type, To}, Why, #{failures := Failures, casts := Count} = Figures) ->
     Metadata = #{receiver => {Type, holt_entity_sandbox:id(To)}, reason => Why},
     ok = event(Name, Id, cast_failure, Figures#{count => 1}, Metadata),

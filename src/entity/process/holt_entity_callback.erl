@@ -77,7 +77,7 @@ run_current(Run, #{name := Module} = Config, Id, Alias, Couriers) ->
     end.
 
 %% An exit signal between the save and the reply would have the request sent again.
--spec leave(module(), Id :: term()) -> {holt_entity_outbox:casts(), IsDeleted :: boolean()}.
+-spec leave(module(), Id :: term()) -> {holt_stored_casts:casts(), IsDeleted :: boolean()}.
 leave(Module, Id) ->
     _ = process_flag(trap_exit, true),
     holt_entity_context:leave({Module, Id}).
@@ -204,7 +204,7 @@ load(Module, Dumped, Hosts) ->
 -spec complete({ok, #outcome{}} | failure(), Held, #run{}, config(), Alias :: reference()) ->
     {ok, #outcome{}} | failure()
 when
-    Held :: {holt_entity_outbox:casts(), IsDeleted :: boolean()}.
+    Held :: {holt_stored_casts:casts(), IsDeleted :: boolean()}.
 complete({error, Why}, _Held, _Run, _Config, _Alias) ->
     {error, Why};
 complete({ok, Outcome}, _Held, #run{callback = Callback}, _Config, _Alias) when

@@ -29,7 +29,7 @@
 %% So many spawns may lie between an entity and a process that works for it.
 -define(SPAWNS_MAX, 3).
 
--type address() :: holt_entity_outbox:address().
+-type address() :: holt_stored_casts:address().
 %% The entities that wait for a call, the nearest first.  In a message each has the time for which
 %% it still does so, and otherwise its deadline.  One that has given up is free to answer.
 -type chain() :: [{address(), Ms :: integer()}].
@@ -38,7 +38,7 @@
     address :: address(),
     run = none :: #run{} | none,
     couriers = #{} :: holt_entity_delivery:couriers(),
-    casts = #{} :: holt_entity_outbox:casts(),
+    casts = #{} :: holt_stored_casts:casts(),
     is_deleted = false :: boolean()
 }).
 
@@ -96,7 +96,7 @@ enter(Address, Run, Couriers) ->
     ok.
 
 %% @doc Ends a callback.  Nothing is held back if it has erased the dictionary.
--spec leave(address()) -> {holt_entity_outbox:casts(), IsDeleted :: boolean()}.
+-spec leave(address()) -> {holt_stored_casts:casts(), IsDeleted :: boolean()}.
 leave(Address) ->
     case put(?KEY, #context{address = Address}) of
         #context{casts = Casts, is_deleted = IsDeleted} -> {Casts, IsDeleted};
@@ -129,13 +129,13 @@ cast(Receiver, Message) ->
     end.
 
 %% Casts to a renamed type join those that are still under way to its former name.
--spec stream_address(address(), holt_entity_outbox:outbox()) ->
-    {address(), holt_entity_outbox:kind()}.
+-spec stream_address(address(), holt_stored_casts:outbox()) ->
+    {address(), holt_stored_casts:kind()}.
 stream_address({Type, Id} = Receiver, Outbox) ->
     Former = [
         {{Other, Id}, Kind}
-     || {Other, Kind} <- maps:to_list(maps:remove(Type, holt_entity_outbox:kinds(Outbox))),
-        holt_entity_outbox:unsent({Other, Id}, Outbox) =/= none,
+     || {Other, Kind} <- maps:to_list(maps:remove(Type, holt_stored_casts:kinds(Outbox))),
+        holt_stored_casts:unsent({Other, Id}, Outbox) =/= none,
         holt_entity_config:renamed(Other, Kind) =:= Type
     ],
     hd(Former ++ [{Receiver, holt_entity_config:kind(Type)}]).
@@ -146,7 +146,7 @@ has_unsent(Receiver) ->
     case get(?KEY) of
         #context{run = #run{outbox = Outbox}} ->
             {Address, _Kind} = stream_address(Receiver, Outbox),
-            holt_entity_outbox:unsent(Address, Outbox) =/= none;
+            holt_stored_casts:unsent(Address, Outbox) =/= none;
         _Outside ->
             false
     end.
@@ -161,7 +161,7 @@ send_earlier(Receiver, Ms) ->
             {Address, Kind} = stream_address(Receiver, Outbox),
             {_, Messages} = maps:get(Address, Casts, {Kind, []}),
             _ = put(?KEY, Context#context{casts = maps:remove(Address, Casts)}),
-            case Receiver =/= Own andalso holt_entity_outbox:unsent(Address, Outbox) of
+            case Receiver =/= Own andalso holt_stored_casts:unsent(Address, Outbox) of
                 {Stream, Last} -> holt_entity_delivery:await(Stream, Last, Ms, Couriers);
                 _NoneOrOwn -> ok
             end,
@@ -171,7 +171,7 @@ send_earlier(Receiver, Ms) ->
     end.
 
 %% @doc Sends casts as an ordinary process does.
--spec send_unsaved(holt_entity_outbox:casts()) -> ok.
+-spec send_unsaved(holt_stored_casts:casts()) -> ok.
 send_unsaved(Casts) ->
     maps:foreach(fun(Receiver, {_Kind, Messages}) -> send(Receiver, Messages) end, Casts).
 
@@ -260,7 +260,7 @@ messages(handle_info, Arguments) -> Arguments;
 messages(_Callback, _Arguments) -> [].
 
 -spec senders(Callback :: atom(), Source :: term()) -> [address()].
-senders(handle_cast, {<<_/binary>> = Stream, _}) -> [element(1, holt_entity_outbox:sender(Stream))];
+senders(handle_cast, {<<_/binary>> = Stream, _}) -> [element(1, holt_stored_casts:sender(Stream))];
 senders(_Callback, _Source) -> [].
 
 %% @doc Returns the chain of a call from one entity to another, or the cycle that it would close.

@@ -54,7 +54,7 @@ trim(_Size) ->
     _ = ets:select_delete(?MODULE, [{Head, [{'<', '$1', Oldest}], [true]}]),
     ok.
 
--spec last(holt_entity_outbox:address()) -> {UnixMs :: integer(), Why :: term()} | none.
+-spec last(holt_stored_casts:address()) -> {UnixMs :: integer(), Why :: term()} | none.
 last(Entity) ->
     case ets:lookup(?MODULE, Entity) of
         [{_, _, At, Why}] -> {At, binary_to_term(Why)};

@@ -18,7 +18,7 @@
 %% Each slot has a cache line of its own.
 -define(STRIDE, 8).
 
--type address() :: holt_entity_outbox:address().
+-type address() :: holt_stored_casts:address().
 -opaque slot() :: {atomics:atomics_ref(), Index :: pos_integer(), Pid :: pos_integer(), address()}.
 
 -spec new_table() -> ok.

@@ -788,7 +788,7 @@ carry(Metadata, #data{carried = Restored} = Data) ->
     ok = holt_context_logger:reset(Restored, ok),
     carry(Metadata, Data#data{carried = none}).
 
--spec address([holt_entity_effects:release()], #data{}) -> {[holt_writer_copy:waiter()], #data{}}.
+-spec address([holt_entity_effects:release()], #data{}) -> {[holt_writer_entity:waiter()], #data{}}.
 address([], Data) ->
     {[], Data};
 address(Releases, #data{config = #{name := Type}, id = Id, writer = Writer} = Data) ->
@@ -803,7 +803,7 @@ take_acks(Data) ->
     after 0 -> Data
     end.
 
--spec acknowledged(holt_writer_copy:result(), Unsent :: [{gen_server:from(), term()}], #data{}) ->
+-spec acknowledged(holt_writer_entity:result(), Unsent :: [{gen_server:from(), term()}], #data{}) ->
     ok.
 acknowledged(Result, Unsent, #data{config = #{name := Name} = Config, id = Id}) ->
     lists:foreach(fun({From, Reply}) -> gen_server:reply(From, Reply) end, Unsent),

@@ -232,7 +232,7 @@ work(Parent, #runner{config = #{name := Type} = Config, id = Id, task = Task} = 
     #{context := Context, metadata := Metadata} = Task,
     ok = holt_entity_context:assume_task({Type, Id}, Entity, Name, Source),
     ok = add_metadata(Metadata),
-    Run = #run{callback = task, context = Context, outbox = holt_entity_outbox:new()},
+    Run = #run{callback = task, context = Context, outbox = holt_stored_casts:new()},
     Carrier = holt_entity_carrier:restore(Run, Id, Config, holt_entity_carrier:new()),
     Report = call(Runner),
     Parent ! {self(), Report},

@@ -14,7 +14,7 @@
 
 -define(PAUSE_MS_MAX, 32).
 
--type address() :: holt_entity_outbox:address().
+-type address() :: holt_stored_casts:address().
 
 %% @doc Makes a request of a process, which may be an entity.
 -spec during(address(), Caller :: address() | undefined, Sender :: pid(), fun(() -> Result)) ->

@@ -24,7 +24,7 @@
 -define(CONTEXTS, '$contexts').
 -define(LONG_AGO_MS, -(1 bsl 32)).
 
--type stream() :: holt_entity_outbox:stream().
+-type stream() :: holt_stored_casts:stream().
 -type operation() ::
     {call | cast, term()}
     | {casts, [term(), ...]}

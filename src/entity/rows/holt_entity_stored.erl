@@ -76,7 +76,7 @@ apart(#{name := Type, store_ms := Ms}, Id, {ok, Row}, Convert) ->
 -spec convert(module(), term(), holt_entity_row:row(), fun((#run{}) -> term())) -> no_return().
 convert(Type, Id, Row, Convert) ->
     ok = holt_entity_context:assume(Type, Id),
-    Run = #run{callback = restore, arguments = [Row], outbox = holt_entity_outbox:new()},
+    Run = #run{callback = restore, arguments = [Row], outbox = holt_stored_casts:new()},
     exit({shutdown, {?MODULE, Convert(Run)}}).
 
 %% @doc Returns the result in a list, or else nothing.  One entity must not fail a listing of many.

@@ -13,14 +13,14 @@
 
 -record(times, {
     owner :: pid(),
-    entity :: holt_entity_outbox:address(),
+    entity :: holt_stored_casts:address(),
     noted = [] :: ordsets:ordset(integer())
 }).
 
 -type times() :: #times{}.
 
 %% @doc Takes over the notes of the entity's earlier processes, if it belongs to a test.
--spec new(holt_entity_outbox:address()) -> times() | none.
+-spec new(holt_stored_casts:address()) -> times() | none.
 new({_Type, Id} = Entity) ->
     case holt_entity_sandbox:owner(Id) of
         none -> none;

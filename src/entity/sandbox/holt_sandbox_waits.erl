@@ -7,7 +7,7 @@
 
 -define(CALL_MS, 1000).
 
--type address() :: holt_entity_outbox:address().
+-type address() :: holt_stored_casts:address().
 -type noted() :: holt_sandbox_work:noted().
 %% `tried': a stored cast that has failed counts as done, and so does a task that takes long.
 -type goal() :: tried | applied.

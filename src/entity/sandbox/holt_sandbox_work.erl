@@ -20,7 +20,7 @@
 
 -define(EXIT_MS, 5000).
 
--type address() :: holt_entity_outbox:address().
+-type address() :: holt_stored_casts:address().
 %% `queued': ordinary casts in their node's queue.  `alarm': one that was due when it was set.
 %% `called': an entity that another has called, which may have a continuation left.
 -type work() ::

@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Decides which side serves an entity type while some nodes keep it in the map and others in a
-%% database.  It is a part of {@link holt_store_lineage}.
+%% database.  It is a part of {@link holt_store_identity}.
 %%
 %% A database with rows of the type wins, then a map with states, and then an empty database.  Each
 %% node has a <em>phase</em>, and reads the <em>stances</em> of the other side again and again.

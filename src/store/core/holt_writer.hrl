@@ -13,9 +13,9 @@
     %% The jobs of calls do not queue behind those of casts and alarms.
     class :: holt_writer_lanes:class(),
     %% The replies that wait until the earlier writes are stored, the latest first.
-    waiters = [] :: [holt_writer_copy:waiter()],
+    waiters = [] :: [holt_writer_entity:waiter()],
     %% Those that also need the store to confirm the token.
-    checkers = [] :: [holt_writer_copy:waiter()],
+    checkers = [] :: [holt_writer_entity:waiter()],
     %% A transient failure is repeated until this time.
     until :: integer(),
     %% So is a write that gets no answer within the time limit of a statement.

@@ -39,7 +39,7 @@
 -type timer() :: tick | gathered | {resume, [entity()]}.
 -type event() ::
     {submit, entity(), #profile{}, Key :: binary(), #job{}}
-    | {confirm, entity(), holt_writer_copy:waiter()}
+    | {confirm, entity(), holt_writer_entity:waiter()}
     | {announce, entity(), Source :: term()}
     | {cancel | exited | killed, entity()}
     | {abandon, #profile{}}
@@ -49,7 +49,7 @@
     {monitor, entity()}
     | {start, statement_id(), [entity()], {Operation :: atom(), [holt_entity_store:call(), ...]}}
     | {kill, statement_id()}
-    | {acknowledge, entity(), holt_writer_copy:ack()}
+    | {acknowledge, entity(), holt_writer_entity:ack()}
     | {timer, Ms :: non_neg_integer(), timer()}
     | {distance, TripMs :: non_neg_integer()}
     | {publish, holt_entity_store:id(), holt_writer_lanes:load()}.
@@ -64,7 +64,7 @@
 
 -record(writer, {
     now :: integer(),
-    copies = #{} :: #{entity() => holt_writer_copy:copy()},
+    copies = #{} :: #{entity() => holt_writer_entity:copy()},
     lanes = holt_writer_lanes:new() :: holt_writer_lanes:lanes(),
     sharing = holt_writer_sharing:new() :: holt_writer_sharing:sharing(),
     rejections = holt_writer_rejections:new() :: holt_writer_rejections:rejections(),
@@ -103,19 +103,21 @@ step(Event, Now, #writer{lanes = Before} = Writer) ->
 
 -spec event(event(), #writer{}) -> #writer{}.
 event({submit, Entity, Profile, Key, Job}, Writer) ->
-    Submit = fun(Copy) -> holt_writer_copy:submit(Job, holt_writer_copy:announce(none, Copy)) end,
+    Submit = fun(Copy) ->
+        holt_writer_entity:submit(Job, holt_writer_entity:announce(none, Copy))
+    end,
     update(Entity, Submit, admit(Entity, Profile, Key, Writer));
 event({confirm, Entity, Waiter}, #writer{now = Now} = Writer) ->
     Until = Now + ?CONFIRM_MS,
     Job = #job{operation = renew, class = background, checkers = [Waiter], until = Until},
-    update(Entity, fun(Copy) -> holt_writer_copy:submit(Job, Copy) end, Writer);
+    update(Entity, fun(Copy) -> holt_writer_entity:submit(Job, Copy) end, Writer);
 event({cancel, Entity}, Writer) ->
-    update(Entity, fun holt_writer_copy:cancel/1, Writer);
+    update(Entity, fun holt_writer_entity:cancel/1, Writer);
 event({announce, Entity, Source}, Writer) ->
-    update(Entity, fun(Copy) -> {[], holt_writer_copy:announce(Source, Copy)} end, Writer);
+    update(Entity, fun(Copy) -> {[], holt_writer_entity:announce(Source, Copy)} end, Writer);
 event({killed, Entity}, #writer{copies = Copies} = Writer) when is_map_key(Entity, Copies) ->
     Copy = map_get(Entity, Copies),
-    case holt_writer_copy:killed(Copy) of
+    case holt_writer_entity:killed(Copy) of
         none -> event({exited, Entity}, Writer);
         Rejection -> event({exited, Entity}, remember(Rejection, Copy, Writer))
     end;
@@ -144,14 +146,14 @@ event({timer, tick}, #writer{statements = All, now = Now} = Writer) ->
 event({timer, gathered}, Writer) ->
     use_spare(Writer#writer{is_gathering = false});
 event({timer, {resume, Entities}}, Writer) ->
-    Resume = fun(Copy) -> {[], holt_writer_copy:resume(Copy)} end,
+    Resume = fun(Copy) -> {[], holt_writer_entity:resume(Copy)} end,
     lists:foldl(fun(Entity, Next) -> update(Entity, Resume, Next) end, Writer, Entities).
 
 -spec admit(entity(), #profile{}, Key :: binary(), #writer{}) -> #writer{}.
 admit(Entity, _Profile, _Key, #writer{copies = Copies} = Writer) when is_map_key(Entity, Copies) ->
     Writer;
 admit(Entity, Profile, Key, #writer{copies = Copies} = Writer) ->
-    Admitted = Writer#writer{copies = Copies#{Entity => holt_writer_copy:new(Profile, Key)}},
+    Admitted = Writer#writer{copies = Copies#{Entity => holt_writer_entity:new(Profile, Key)}},
     pass_rejection(Entity, {Profile#profile.id, Key}, add({monitor, Entity}, Admitted)).
 
 %% An entity's first job is its load, so this arrives before any callback runs.
@@ -164,13 +166,16 @@ pass_rejection(Entity, Row, #writer{rejections = Rejections} = Writer) ->
             Writer
     end.
 
--spec remember(holt_writer_rejections:rejection(), holt_writer_copy:copy(), #writer{}) -> #writer{}.
+-spec remember(holt_writer_rejections:rejection(), holt_writer_entity:copy(), #writer{}) ->
+    #writer{}.
 remember(Rejection, Copy, #writer{rejections = Rejections, now = Now} = Writer) ->
-    Row = {(holt_writer_copy:profile(Copy))#profile.id, holt_writer_copy:key(Copy)},
+    Row = {(holt_writer_entity:profile(Copy))#profile.id, holt_writer_entity:key(Copy)},
     Writer#writer{rejections = holt_writer_rejections:add(Row, Rejection, Now, Rejections)}.
 
--spec update(entity(), fun((Copy) -> {[holt_writer_copy:ack()], Copy}), #writer{}) -> #writer{} when
-    Copy :: holt_writer_copy:copy().
+-spec update(entity(), fun((Copy) -> {[holt_writer_entity:ack()], Copy}), #writer{}) ->
+    #writer{}
+when
+    Copy :: holt_writer_entity:copy().
 update(Entity, Fun, #writer{copies = Copies} = Writer) ->
     case Copies of
         #{Entity := Copy} -> replace(Entity, Copy, Fun(Copy), Writer);
@@ -178,20 +183,20 @@ update(Entity, Fun, #writer{copies = Copies} = Writer) ->
     end.
 
 %% A copy that changes its lane stays listed in the old one, where it is skipped.
--spec replace(entity(), Before :: Copy, {[holt_writer_copy:ack()], Copy}, #writer{}) ->
+-spec replace(entity(), Before :: Copy, {[holt_writer_entity:ack()], Copy}, #writer{}) ->
     #writer{}
 when
-    Copy :: holt_writer_copy:copy().
+    Copy :: holt_writer_entity:copy().
 replace(Entity, Before, {Acks, Copy}, #writer{copies = Copies, lanes = Lanes} = Writer) ->
     Effects = lists:reverse([{acknowledge, Entity, Ack} || Ack <- Acks], Writer#writer.effects),
     Replaced = Writer#writer{copies = Copies#{Entity := Copy}, effects = Effects},
-    case {holt_writer_copy:lane(Before), holt_writer_copy:lane(Copy)} of
+    case {holt_writer_entity:lane(Before), holt_writer_entity:lane(Copy)} of
         {Same, Same} ->
             Replaced;
         {_, none} ->
             Replaced;
         {_, Lane} ->
-            Profile = holt_writer_copy:profile(Copy),
+            Profile = holt_writer_entity:profile(Copy),
             Longer = holt_writer_lanes:add(Lane, Profile, Entity, Writer#writer.now, Lanes),
             Forecast = holt_writer_forecast:queued(Lane, Writer#writer.forecast),
             Replaced#writer{lanes = Longer, forecast = Forecast}
@@ -299,34 +304,34 @@ fill(Lane, Max, #batch{keys = Keys, bytes = Bytes} = Batch, #writer{lanes = Lane
             {Batch, Writer}
     end.
 
--spec waiting(holt_writer_lanes:name(), entity(), #writer{}) -> holt_writer_copy:copy() | none.
+-spec waiting(holt_writer_lanes:name(), entity(), #writer{}) -> holt_writer_entity:copy() | none.
 waiting(Lane, Entity, #writer{copies = Copies}) ->
-    case is_map_key(Entity, Copies) andalso holt_writer_copy:lane(map_get(Entity, Copies)) of
+    case is_map_key(Entity, Copies) andalso holt_writer_entity:lane(map_get(Entity, Copies)) of
         Lane -> map_get(Entity, Copies);
         _ -> none
     end.
 
--spec include(entity(), holt_writer_copy:copy() | none, #batch{}, #writer{}) ->
+-spec include(entity(), holt_writer_entity:copy() | none, #batch{}, #writer{}) ->
     {#batch{}, #writer{}}.
 include(_Entity, none, Batch, Writer) ->
     {Batch, Writer};
 include(Entity, Copy, #batch{keys = Keys} = Batch, #writer{copies = Copies, now = Now} = Writer) ->
-    #profile{kind = Kind, store = Store} = holt_writer_copy:profile(Copy),
-    Key = {Kind, holt_writer_copy:key(Copy)},
-    case is_map_key(Key, Keys) orelse holt_writer_copy:start(Now, Copy) of
+    #profile{kind = Kind, store = Store} = holt_writer_entity:profile(Copy),
+    Key = {Kind, holt_writer_entity:key(Copy)},
+    case is_map_key(Key, Keys) orelse holt_writer_entity:start(Now, Copy) of
         %% In one statement, two copies of an entity would get the same token.
         true ->
-            Paused = Writer#writer{copies = Copies#{Entity := holt_writer_copy:pause(Copy)}},
+            Paused = Writer#writer{copies = Copies#{Entity := holt_writer_entity:pause(Copy)}},
             {Batch, add({timer, 0, {resume, [Entity]}}, Paused)};
         expired ->
-            {Batch, replace(Entity, Copy, holt_writer_copy:cancel(Copy), Writer)};
+            {Batch, replace(Entity, Copy, holt_writer_entity:cancel(Copy), Writer)};
         {Arguments, Started} ->
             Larger = #batch{
-                lanes = with_lane(holt_writer_copy:lane(Copy), Batch#batch.lanes),
+                lanes = with_lane(holt_writer_entity:lane(Copy), Batch#batch.lanes),
                 entities = [Entity | Batch#batch.entities],
                 calls = [{Store, Arguments} | Batch#batch.calls],
                 keys = Keys#{Key => []},
-                bytes = Batch#batch.bytes + holt_writer_copy:bytes(Copy)
+                bytes = Batch#batch.bytes + holt_writer_entity:bytes(Copy)
             },
             {Larger, Writer#writer{copies = Copies#{Entity := Started}}}
     end.
@@ -404,14 +409,14 @@ refuse_waiting(Store, #writer{lanes = Lanes} = Writer) ->
     lists:foldl(Refuse, Writer#writer{lanes = Cleared}, Listed).
 
 %% The lane has been cleared, so a job that stays is listed again.
--spec refuse_or_keep(entity(), holt_writer_copy:copy(), #writer{}) -> #writer{}.
+-spec refuse_or_keep(entity(), holt_writer_entity:copy(), #writer{}) -> #writer{}.
 refuse_or_keep(Entity, Copy, #writer{lanes = Lanes, now = Now} = Writer) ->
-    case holt_writer_copy:is_patient(Now, Copy) of
+    case holt_writer_entity:is_patient(Now, Copy) of
         true ->
-            {Lane, Profile} = {holt_writer_copy:lane(Copy), holt_writer_copy:profile(Copy)},
+            {Lane, Profile} = {holt_writer_entity:lane(Copy), holt_writer_entity:profile(Copy)},
             Writer#writer{lanes = holt_writer_lanes:add(Lane, Profile, Entity, Now, Lanes)};
         false ->
-            replace(Entity, Copy, holt_writer_copy:refuse(timeout, Copy), Writer)
+            replace(Entity, Copy, holt_writer_entity:refuse(timeout, Copy), Writer)
     end.
 
 %% Ends all jobs of one entity type as their time limits would.  The statements come first, since a
@@ -419,8 +424,8 @@ refuse_or_keep(Entity, Copy, #writer{lanes = Lanes, now = Now} = Writer) ->
 -spec abandon(holt_entity_store:id(), #writer{}) -> #writer{}.
 abandon(Store, #writer{statements = All} = Writer) ->
     Refuse = fun(Entity, Copy, Next) ->
-        case holt_writer_copy:is_waiting(Store, Copy) of
-            true -> replace(Entity, Copy, holt_writer_copy:refuse(timeout, Copy), Next);
+        case holt_writer_entity:is_waiting(Store, Copy) of
+            true -> replace(Entity, Copy, holt_writer_entity:refuse(timeout, Copy), Next);
             false -> Next
         end
     end,
@@ -451,7 +456,7 @@ leave(Store, Id, #statement{lanes = Lanes, entities = Entities} = Statement, Wri
 -spec type(entity() | abandoned, #writer{}) -> holt_entity_store:id() | none.
 type(Entity, #writer{copies = Copies}) ->
     case Copies of
-        #{Entity := Copy} -> (holt_writer_copy:profile(Copy))#profile.id;
+        #{Entity := Copy} -> (holt_writer_entity:profile(Copy))#profile.id;
         #{} -> none
     end.
 
@@ -475,7 +480,7 @@ shed(#writer{now = Now, statements = All, forecast = Before} = Writer) ->
     {Late, Forecast} = holt_writer_forecast:late(Lanes, max(1, map_size(All)), Now, Before),
     Pause = lists:sum([length(Jobs) || {_, _, Jobs} <- Lanes]) div ?FORECAST_JOBS_PER_MS,
     Next = Writer#writer{forecast = Forecast, next_forecast_ms = Now + Pause},
-    Shed = fun(Entity, Shorter) -> update(Entity, fun holt_writer_copy:shed/1, Shorter) end,
+    Shed = fun(Entity, Shorter) -> update(Entity, fun holt_writer_entity:shed/1, Shorter) end,
     %% An entity can be listed twice.
     lists:foldl(Shed, Next, lists:usort(Late)).
 
@@ -491,7 +496,7 @@ group({_, Work, _} = Lane, Table, Writer) ->
     [holt_writer_forecast:job()].
 jobs(Lane, Listed, Writer) ->
     [
-        {Entity, ArrivedMs, holt_writer_copy:deadline(Copy)}
+        {Entity, ArrivedMs, holt_writer_entity:deadline(Copy)}
      || {Entity, ArrivedMs} <- Listed, Copy <- [waiting(Lane, Entity, Writer)], Copy =/= none
     ].
 
@@ -573,7 +578,7 @@ apply_result({Entity, Result}, Duration, {Paused, #writer{copies = Copies} = Wri
     is_map_key(Entity, Copies)
 ->
     Copy = map_get(Entity, Copies),
-    case holt_writer_copy:finish(Result, Duration, Writer#writer.now, Copy) of
+    case holt_writer_entity:finish(Result, Duration, Writer#writer.now, Copy) of
         {pause, Ms, Next} ->
             Together = [Entity | maps:get(Ms, Paused, [])],
             {Paused#{Ms => Together}, replace(Entity, Copy, {[], Next}, Writer)};
@@ -587,10 +592,11 @@ apply_result({Entity, Result}, Duration, {Paused, #writer{copies = Copies} = Wri
 apply_result(_OfExitedOrAbandonedEntity, _Duration, Applied) ->
     Applied.
 
--spec put_first(entity(), holt_writer_copy:copy(), #writer{}) -> #writer{}.
+-spec put_first(entity(), holt_writer_entity:copy(), #writer{}) -> #writer{}.
 put_first(Entity, Copy, #writer{copies = Copies, lanes = Lanes, now = Now} = Writer) ->
-    Profile = holt_writer_copy:profile(Copy),
-    Longer = holt_writer_lanes:put_first(holt_writer_copy:lane(Copy), Profile, Entity, Now, Lanes),
+    Profile = holt_writer_entity:profile(Copy),
+    Lane = holt_writer_entity:lane(Copy),
+    Longer = holt_writer_lanes:put_first(Lane, Profile, Entity, Now, Lanes),
     Writer#writer{copies = Copies#{Entity := Copy}, lanes = Longer}.
 
 %% The jitter separates two statements that have failed because of each other.

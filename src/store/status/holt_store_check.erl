@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Does the work that {@link holt_store_lineage} asks for, for several subjects of one table at
-%% once.  Each piece has a time limit.
+%% @doc Does the work that {@link holt_store_identity} asks for, for several subjects of one table
+%% at once.  Each piece has a time limit.
 -module(holt_store_check).
 
 -export([perform/2, peers/1, most_patient/1, announce/1]).
@@ -15,7 +15,7 @@
 -type subscriber() :: holt_store_server:subscriber().
 
 %% @doc Returns the result for each subscriber.
--spec perform(holt_store_lineage:work(), [subscriber(), ...]) -> [holt_store_lineage:event()].
+-spec perform(holt_store_identity:work(), [subscriber(), ...]) -> [holt_store_identity:event()].
 perform(Work, Group) when Work =:= found; Work =:= promote ->
     [Work || _ <- Group];
 perform(survey, Group) ->
@@ -36,7 +36,7 @@ perform({compare, Nodes}, Group) ->
 %% A new node can wait for a busy peer.  One that has passed holds up its activations meanwhile.
 -spec ask_ms(subscriber()) -> pos_integer().
 ask_ms(#{side := Side, state := State}) ->
-    case {Side, holt_store_lineage:verdict(State)} of
+    case {Side, holt_store_identity:verdict(State)} of
         {database, pending} -> ?FIRST_ASK_MS;
         _ -> ?ASK_MS
     end.
@@ -52,7 +52,7 @@ have_rows(Group) ->
     end,
     lists:zipwith(Judge, Found, survey(Group)).
 
--spec survey([subscriber(), ...]) -> [holt_store_lineage:table()].
+-spec survey([subscriber(), ...]) -> [holt_store_identity:table()].
 survey(Group) ->
     Survey = holt_entity_store:survey(most_patient(Group)),
     Table = fun(Subscriber) -> unless_closed(fitness(Survey, Subscriber), Subscriber) end,
@@ -67,7 +67,7 @@ each(Run, Group, IfFailed) ->
     end,
     lists:map(Result, holt_parallel:map(Run, Group, ?EACH_MS)).
 
--spec unless_closed(Table, subscriber()) -> Table when Table :: holt_store_lineage:table().
+-spec unless_closed(Table, subscriber()) -> Table when Table :: holt_store_identity:table().
 unless_closed(ok, #{supervisor := _, name := Type, store := Store}) ->
     case holt_copy_marks:check(Type, Store) of
         {error, invalid_mark} -> {unfit, invalid_mark};
@@ -77,7 +77,7 @@ unless_closed(ok, #{supervisor := _, name := Type, store := Store}) ->
 unless_closed(Table, _Subscriber) ->
     Table.
 
--spec fitness({ok, Survey :: map()} | {error, term()}, subscriber()) -> holt_store_lineage:table().
+-spec fitness({ok, Survey :: map()} | {error, term()}, subscriber()) -> holt_store_identity:table().
 fitness({ok, #{version := 1, table := Table}}, #{index := true}) ->
     {unfit, {table_needs_version_2, Table}};
 fitness({ok, #{has_row_security := true}}, #{store_check := true, store := Store}) ->
@@ -99,9 +99,9 @@ subjects(Group) ->
 most_patient(Group) ->
     holt_entity_store:most_patient([Store || #{store := Store} <- Group]).
 
--spec standing(subscriber()) -> holt_store_lineage:standing().
+-spec standing(subscriber()) -> holt_store_identity:standing().
 standing(#{state := State}) ->
-    holt_store_lineage:standing(State).
+    holt_store_identity:standing(State).
 
 %% @doc Returns the nodes to compare with.  A new node must not pass before its instance has met the
 %% members, so this goes by connections.

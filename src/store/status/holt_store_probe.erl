@@ -19,8 +19,8 @@
 
 -type subject() :: holt_store_status:subject().
 -type store() :: holt_entity_store:store().
--type lineage() :: holt_store_lineage:lineage().
--type standing() :: holt_store_lineage:standing().
+-type lineage() :: holt_store_identity:lineage().
+-type standing() :: holt_store_identity:standing().
 -type subscriber() :: holt_store_server:subscriber().
 -type answers(Answer) :: #{subject() => [{node(), Answer}]}.
 
@@ -60,7 +60,7 @@ of_older(Standing, _Node, _Subscriber) ->
 
 %% @doc Has peers look for a new probe.  The subjects share one table on this node.
 -spec compare(store(), [node()], [subject()]) ->
-    answers(holt_store_lineage:answer()) | {error, Reason :: term()}.
+    answers(holt_store_identity:answer()) | {error, Reason :: term()}.
 compare(Store, Nodes, Subjects) ->
     Key = erlang:md5(term_to_binary({make_ref(), os:system_time()})),
     case holt_entity_store:call(Store, put_probe, [Key]) of
@@ -77,7 +77,7 @@ compare(Store, Nodes, Subjects) ->
     end.
 
 -spec confirm(Answers, store(), Key :: binary()) -> Answers | {error, term()} when
-    Answers :: answers(holt_store_lineage:answer()).
+    Answers :: answers(holt_store_identity:answer()).
 confirm(Answers, Store, Key) ->
     Misses = [Node || OfOne <- maps:values(Answers), {Node, {other, _}} <- OfOne],
     case Misses =/= [] andalso look(Store, Key) of
@@ -97,7 +97,7 @@ look(Store, Key) ->
     end.
 
 -spec by_subject([subject()], [{node(), holt_remote:answer()}]) ->
-    answers(holt_store_lineage:answer()).
+    answers(holt_store_identity:answer()).
 by_subject(Subjects, Replies) ->
     Of = fun(Subject) -> [{Node, as_answer(said(Subject, Reply))} || {Node, Reply} <- Replies] end,
     maps:from_list([{Subject, Of(Subject)} || Subject <- Subjects]).
@@ -114,7 +114,7 @@ as_standing({closed, _Why} = Closed) -> Closed;
 as_standing(Word) when Word =:= none; Word =:= mixed -> Word;
 as_standing(_Other) -> silent.
 
--spec as_answer(term()) -> holt_store_lineage:answer().
+-spec as_answer(term()) -> holt_store_identity:answer().
 as_answer({same, {Ms, _}} = Answer) when is_integer(Ms) -> Answer;
 as_answer({other, {Ms, _}} = Answer) when is_integer(Ms) -> Answer;
 as_answer({{error, unsupported}, _Lineage}) -> none;
@@ -139,7 +139,7 @@ standing(Subject, Asker, Side) ->
                 false ->
                     silent;
                 true when Own =:= Side ->
-                    holt_store_lineage:standing(State);
+                    holt_store_identity:standing(State);
                 true ->
                     ok = holt_store_server:inform(Subject, {asked, [{Asker, mixed}]}),
                     mixed

@@ -2,7 +2,7 @@
 %% @private
 %% @doc Owns the status of one table on this node, and the verdicts of its subjects; see
 %% {@link holt_store_status}.  It carries out what {@link holt_store_health} and
-%% {@link holt_store_lineage} decide, and stops with its last subscriber.
+%% {@link holt_store_identity} decide, and stops with its last subscriber.
 %%
 %% The server never blocks.  A health check is a process that bypasses the writer and is not
 %% repeated, so that neither a queue nor a retry hides an outage.  The lineages have one task at a
@@ -21,8 +21,8 @@
 
 -type store() :: holt_entity_store:store().
 -type subject() :: holt_store_status:subject().
--type verdict() :: holt_store_lineage:verdict().
--type event() :: {Subscriber :: pid(), holt_store_lineage:event()}.
+-type verdict() :: holt_store_identity:verdict().
+-type event() :: {Subscriber :: pid(), holt_store_identity:event()}.
 %% `name' is the instance whose members are compared.  Only an entity type has `supervisor' and
 %% `index'.  A store is large, so the published copy has none.
 -type subscriber() :: #{
@@ -32,7 +32,7 @@
     side := holt_store_mix:side(),
     store_check := boolean(),
     is_monitored := boolean(),
-    state := holt_store_lineage:state(),
+    state := holt_store_identity:state(),
     supervisor => atom(),
     index => boolean(),
     store => store()
@@ -45,7 +45,7 @@
     health = none :: holt_store_health:health() | none,
     status = none :: holt_store_status:status(),
     %% The subjects found one lineage, so the same group of nodes is the older for all of them.
-    first :: holt_store_lineage:lineage(),
+    first :: holt_store_identity:lineage(),
     is_called = false :: boolean(),
     task = none :: {running, Deferred :: [event()]} | none,
     %% One for the health, and one for all subjects that retry after the same time.
@@ -74,7 +74,7 @@ subscribe(Subject, #{store := Store, store_check := IsChecked} = Config) ->
         side => Side,
         store_check => IsChecked andalso (Side =:= map orelse holt_store_probe:is_offered(Store)),
         is_monitored => is_monitored(Config),
-        state => holt_store_lineage:new(Side, {0, node()}, last_verdict(Subject))
+        state => holt_store_identity:new(Side, {0, node()}, last_verdict(Subject))
     },
     ok = holt_node_facts:put({?MODULE, self()}, Subscriber),
     ok = holt_node_facts:put({?MODULE, store, self()}, Store),
@@ -105,7 +105,7 @@ store(Subject) ->
     holt_node_facts:get({?MODULE, store, whereis(Subject)}).
 
 %% @doc Passes an event to a subject's lineage.
--spec inform(subject(), holt_store_lineage:event()) -> ok.
+-spec inform(subject(), holt_store_identity:event()) -> ok.
 inform(Subject, Event) ->
     case find(Subject) of
         #{server := Server} -> gen_server:cast(Server, {event, whereis(Subject), Event});
@@ -174,7 +174,7 @@ handle({subscribe, _Pid, #{is_monitored := true}} = Message, #data{health = none
 handle({subscribe, Pid, #{subject := Subject} = New}, #data{subscribers = All} = Data) ->
     _ = monitor(process, Pid),
     ok = notify(Pid, Data),
-    State = holt_store_lineage:new(map_get(side, New), Data#data.first, last_verdict(Subject)),
+    State = holt_store_identity:new(map_get(side, New), Data#data.first, last_verdict(Subject)),
     Added = Data#data{subscribers = All#{Pid => New#{state := State}}},
     step_health(timeout, step([{Pid, called} || Data#data.is_called], Added));
 handle(called, #data{is_called = false} = Data) ->
@@ -324,7 +324,7 @@ report_outage(Result, Check, Store) ->
 -spec work(#data{}) -> #data{}.
 work(#data{task = none, subscribers = Subscribers} = Data) ->
     Next = fun({_Pid, #{state := State} = Subscriber}) ->
-        holt_store_lineage:next(holt_store_check:peers(Subscriber), State)
+        holt_store_identity:next(holt_store_check:peers(Subscriber), State)
     end,
     Groups = maps:remove(idle, maps:groups_from_list(Next, maps:to_list(Subscribers))),
     case lists:keysort(1, maps:to_list(Groups)) of
@@ -341,9 +341,9 @@ work(Busy) ->
 
 -spec retry_ms(subscriber()) -> timeout().
 retry_ms(#{state := State}) ->
-    holt_store_lineage:retry_ms(State).
+    holt_store_identity:retry_ms(State).
 
--spec step_all(holt_store_lineage:event(), #data{}) -> #data{}.
+-spec step_all(holt_store_identity:event(), #data{}) -> #data{}.
 step_all(Event, #data{subscribers = Subscribers} = Data) ->
     step([{Pid, Event} || Pid <- maps:keys(Subscribers)], Data).
 
@@ -359,14 +359,14 @@ step(Events, #data{subscribers = Before} = Data) ->
 -spec step_one(event(), #data{}) -> #data{}.
 step_one({Pid, Event}, #data{subscribers = All} = Data) when is_map_key(Pid, All) ->
     #{subject := Subject, state := Before} = Subscriber = map_get(Pid, All),
-    State = holt_store_lineage:step(Event, Before),
-    Verdict = holt_store_lineage:verdict(State),
+    State = holt_store_identity:step(Event, Before),
+    Verdict = holt_store_identity:verdict(State),
     Next = Subscriber#{state := State},
-    ok = keep(Subject, Data#data.name, holt_store_lineage:lasting_verdict(State)),
+    ok = keep(Subject, Data#data.name, holt_store_identity:lasting_verdict(State)),
     ok = report(Verdict, Pid, Next),
     ok = holt_node_facts:put({?MODULE, Pid}, maps:remove(store, Next)),
     ok = holt_wait:wake(holt_store_status, Subject),
-    case holt_store_lineage:verdict(Before) of
+    case holt_store_identity:verdict(Before) of
         Verdict -> ok;
         _Other -> ok = notify(Pid, Data)
     end,
@@ -377,7 +377,7 @@ step_one(_OfFormerSubscriber, Data) ->
 %% A copy is planned, and so no problem of a node that has served until then.
 -spec report(verdict(), pid(), subscriber()) -> ok.
 report(Verdict, Pid, #{store := Store, name := Instance, state := State} = Subscriber) ->
-    IsPaused = holt_store_lineage:is_paused(State),
+    IsPaused = holt_store_identity:is_paused(State),
     Key = {store_check, holt_entity_store:group(Store), {Pid, hint(Subscriber)}},
     case Verdict of
         {refused, Why} when Why =:= not_checked; IsPaused -> ok = holt_conditions:release(Key);

@@ -52,7 +52,7 @@ stance(_NoAnswer, Node, _Subscriber) ->
 may_be_refused({Type, Subject}) ->
     case holt_store_server:find(Subject) of
         #{side := database, store_check := true, state := State} ->
-            holt_store_lineage:phase(State) =/= prevailing;
+            holt_store_identity:phase(State) =/= prevailing;
         #{} ->
             false;
         none ->
@@ -79,15 +79,15 @@ is_listed(_Error) -> unknown.
 answer(Asker, Side, Subject) ->
     case {Side, holt_store_server:find(Subject)} of
         {database, #{side := map, store_check := true, state := State}} ->
-            of_map(holt_store_lineage:standing(State), holt_store_lineage:phase(State), Subject);
+            of_map(holt_store_identity:standing(State), holt_store_identity:phase(State), Subject);
         {map, #{side := database, store_check := true}} ->
             _Verdict = holt_store_status:await(Subject, [Asker]),
-            holt_store_lineage:database_stance(Asker, state(Subject));
+            holt_store_identity:database_stance(Asker, state(Subject));
         _StoppedOrChanged ->
             none
     end.
 
--spec of_map(holt_store_lineage:standing(), holt_store_mix:phase(), subject()) -> answer().
+-spec of_map(holt_store_identity:standing(), holt_store_mix:phase(), subject()) -> answer().
 of_map({closed, moved}, _Phase, _Subject) ->
     has_stopped;
 of_map(_Standing, Phase, Subject) ->
@@ -103,11 +103,11 @@ maps_with_states() ->
         {Type, Subject}
      || Subject <- registered(),
         #{side := map, store_check := true, name := Type} <- [holt_store_server:find(Subject)],
-        holt_store_lineage:standing(state(Subject)) =/= {closed, moved},
+        holt_store_identity:standing(state(Subject)) =/= {closed, moved},
         has_states(Subject) =/= false
     ].
 
--spec state(subject()) -> holt_store_lineage:state().
+-spec state(subject()) -> holt_store_identity:state().
 state(Subject) ->
     #{state := State} = holt_store_server:find(Subject),
     State.

@@ -20,7 +20,7 @@
 -define(FAILURE_MS, 10000).
 
 -type store() :: holt_entity_store:store().
--type verdict() :: holt_store_lineage:verdict().
+-type verdict() :: holt_store_identity:verdict().
 %% The error of the last check, until the node is able and has no doubt.  `none' before the first.
 -type status() :: ok | {error, Reason :: term()} | none.
 %% The registered name of a type's host or of a singleton's lease process, the same on every node.
@@ -149,7 +149,7 @@ is_of_store(Reason, Store) ->
 -spec verdict(subject()) -> verdict().
 verdict(Subject) ->
     case holt_store_server:find(Subject) of
-        #{state := State} -> holt_store_lineage:verdict(State);
+        #{state := State} -> holt_store_identity:verdict(State);
         none -> holt_store_server:last_verdict(Subject)
     end.
 
@@ -157,7 +157,7 @@ verdict(Subject) ->
 -spec is_paused(subject()) -> boolean().
 is_paused(Subject) ->
     case holt_store_server:find(Subject) of
-        #{state := State} -> holt_store_lineage:is_paused(State);
+        #{state := State} -> holt_store_identity:is_paused(State);
         none -> false
     end.
 
@@ -187,7 +187,7 @@ explain(Reason, _Hint) ->
 -spec await_first(subject()) -> verdict().
 await_first(Subject) ->
     IsDue = fun(#{state := State}) ->
-        lists:member(holt_store_lineage:verdict(State), [pending, {refused, not_checked}])
+        lists:member(holt_store_identity:verdict(State), [pending, {refused, not_checked}])
     end,
     wait_while(IsDue, Subject, ?FIRST_CHECK_MS).
 
@@ -196,7 +196,7 @@ await_first(Subject) ->
 -spec await(subject(), [node()]) -> verdict().
 await(Subject, Nodes) ->
     IsDue = fun(#{state := State} = Subscriber) ->
-        Unmet = holt_store_lineage:unmet(Nodes, State),
+        Unmet = holt_store_identity:unmet(Nodes, State),
         Unmet =/= [] andalso Unmet -- holt_store_check:peers(Subscriber) =/= Unmet
     end,
     wait_while(IsDue, Subject, holt_deadline:timeout_ms(infinity)).
@@ -206,7 +206,7 @@ await(Subject, Nodes) ->
 resurvey(Subject) ->
     Ticket = erlang:unique_integer([monotonic, positive]),
     ok = holt_store_server:inform(Subject, {resurvey, Ticket}),
-    IsDue = fun(#{state := State}) -> not holt_store_lineage:is_surveyed(Ticket, State) end,
+    IsDue = fun(#{state := State}) -> not holt_store_identity:is_surveyed(Ticket, State) end,
     wait_while(IsDue, Subject, ?RESURVEY_MS).
 
 -spec wait_while(fun((holt_store_server:subscriber()) -> boolean()), subject(), pos_integer()) ->
@@ -224,7 +224,7 @@ wait_while(IsDue, Subject, Ms) ->
 %% has it look, so one is enough for all waiters.
 -spec unless_due(boolean(), holt_store_server:subscriber()) -> verdict() | again.
 unless_due(false, #{state := State}) ->
-    holt_store_lineage:verdict(State);
+    holt_store_identity:verdict(State);
 unless_due(true, #{server := Name}) ->
     Server = whereis(Name),
     case is_pid(Server) andalso process_info(Server, message_queue_len) of

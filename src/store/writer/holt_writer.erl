@@ -46,7 +46,7 @@ submit(Writer, Profile, Key, Job) ->
 %% @doc Like {@link submit/4}, but also waits for the job.  Unlike a wait for the message, this
 %% takes no longer in a full mailbox.
 -spec flush(Writer :: pid(), #profile{}, Key :: binary(), #job{}) ->
-    {Number :: pos_integer(), holt_writer_copy:result()} | no_writer.
+    {Number :: pos_integer(), holt_writer_entity:result()} | no_writer.
 flush(Writer, Profile, Key, Job) ->
     try
         gen_server:call(Writer, {submit, self(), Profile, Key, Job}, infinity)
@@ -55,7 +55,7 @@ flush(Writer, Profile, Key, Job) ->
     end.
 
 %% @doc Has the store check an entity's token for one of its couriers, after the entity's saves.
--spec confirm(Writer :: pid(), Entity :: pid(), holt_writer_copy:waiter()) -> ok.
+-spec confirm(Writer :: pid(), Entity :: pid(), holt_writer_entity:waiter()) -> ok.
 confirm(Writer, Entity, Waiter) ->
     gen_server:cast(Writer, {confirm, Entity, Waiter}).
 
@@ -220,7 +220,7 @@ execute({publish, Store, Load}, #data{table = Table} = Data) ->
 
 %% The entity gets a failure only after the callers, who may call again at once.  This message is
 %% ahead of such a call, which therefore goes to the next activation and not to the failed copy.
--spec announce_failure(pid(), holt_writer_copy:result(), Replies :: list()) -> ok.
+-spec announce_failure(pid(), holt_writer_entity:result(), Replies :: list()) -> ok.
 announce_failure(Entity, {error, _}, [_ | _]) ->
     Entity ! {holt_writer, failure_follows},
     ok;
@@ -228,14 +228,14 @@ announce_failure(_Entity, _Result, _Replies) ->
     ok.
 
 %% A busy connection must not block the writer, so the entity sends the replies that are left.
--spec notify(pid(), non_neg_integer(), holt_writer_copy:result(), Unsent :: list()) -> ok.
+-spec notify(pid(), non_neg_integer(), holt_writer_entity:result(), Unsent :: list()) -> ok.
 notify(_Entity, 0, {confirmed, _}, []) ->
     ok;
 notify(Entity, Number, Result, Unsent) ->
     Entity ! {holt_writer, Number, Result, Unsent},
     ok.
 
--spec end_flush(pid(), non_neg_integer(), holt_writer_copy:result(), #data{}) -> #data{}.
+-spec end_flush(pid(), non_neg_integer(), holt_writer_entity:result(), #data{}) -> #data{}.
 end_flush(Entity, Number, Result, #data{flushes = Flushes} = Data) ->
     case Flushes of
         #{Entity := {Awaited, From}} when Awaited =< Number ->

@@ -160,6 +160,6 @@ defmodule Holt.FeatureDeployTest do
     sql = "SELECT data FROM holt_store WHERE key = $1"
     {:ok, [[data]]} = :holt_ct_postgres.sql(db, sql, [:holt_entity_key.encode(id)])
     {:ok, %{outbox: outbox}} = :holt_entity_row.decode(data)
-    :holt_entity_outbox.unsent(outbox)
+    :holt_stored_casts.unsent(outbox)
   end
 end

@@ -162,7 +162,7 @@ pieces(Path, _Config, Key) ->
 
 %% The casts in an entity's row, by their receivers.
 unsent(Config, Id) ->
-    Parcels = holt_entity_outbox:parcels(map_get(outbox, row(Config, Id))),
+    Parcels = holt_stored_casts:parcels(map_get(outbox, row(Config, Id))),
     maps:from_list([{Receiver, Parcel} || #{receiver := Receiver} = Parcel <- Parcels]).
 
 rows(Config) ->

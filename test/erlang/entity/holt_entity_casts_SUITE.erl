@@ -336,7 +336,7 @@ discarded_cast_stays_discarded(Config) ->
     ?assertEqual({error, not_found}, holt_entity:discard_cast(?E, First)),
     ok = holt_entity:discard_cast(?E, Third),
     exit(holt_entity:whereis(?E, a), kill),
-    ?assert(holt_entity_outbox:is_empty(map_get(outbox, row(Config, a)))),
+    ?assert(holt_stored_casts:is_empty(map_get(outbox, row(Config, a)))),
     unblock(),
     ok = holt_entity:call(?E, a, pay([b], append(4)), ?RETRY),
     settle(Config, a),
@@ -722,9 +722,9 @@ full_inbox_asks_its_senders(Config) ->
 %% The row is from before the rename, and a later cast keeps its place behind the earlier ones.
 casts_reach_a_renamed_receiver(Config) ->
     Kind = <<"wallets">>,
-    Stream = fun(_) -> holt_entity_outbox:new_stream({former, a}, Kind, make_ref(), 0) end,
+    Stream = fun(_) -> holt_stored_casts:new_stream({former, a}, Kind, make_ref(), 0) end,
     Casts = #{{former, b} => {Kind, [guarded(append(1))]}},
-    {_, Outbox} = holt_entity_outbox:append(Casts, Stream, holt_entity_outbox:new()),
+    {_, Outbox} = holt_stored_casts:append(Casts, Stream, holt_stored_casts:new()),
     Row = (holt_entity_row:blank(1))#{state := #{}, marks := #{}, outbox := Outbox},
     Insert = <<"INSERT INTO holt_store (kind, key, data) VALUES ($1, $2, $3)">>,
     Values = [Kind, holt_entity_key:encode(a), holt_entity_row:encode(Row)],

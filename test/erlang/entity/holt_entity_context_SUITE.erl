@@ -127,11 +127,11 @@ module_gives_an_alarm_its_context(_Config) ->
 
 %% opentelemetry_test has the spans themselves, and needs the SDK.
 lineage_of_spans(_Config) ->
-    Headers = fun holt_context_lineage:headers/1,
-    Relation = fun holt_context_lineage:relation/3,
-    ?assert(holt_context_lineage:is_local(Headers(0))),
-    ?assertNot(holt_context_lineage:is_local([{<<"holt-node">>, <<"other@host">>}])),
-    ?assertNot(holt_context_lineage:is_local([])),
+    Headers = fun holt_span_links:headers/1,
+    Relation = fun holt_span_links:relation/3,
+    ?assert(holt_span_links:is_local(Headers(0))),
+    ?assertNot(holt_span_links:is_local([{<<"holt-node">>, <<"other@host">>}])),
+    ?assertNot(holt_span_links:is_local([])),
     ?assertEqual(none, Relation(handle_cast, false, Headers(0))),
     ?assertEqual(root, Relation(handle_alarm, false, [])),
     ?assertEqual({child, 1}, Relation(handle_cast, true, [])),

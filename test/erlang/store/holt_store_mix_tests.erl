@@ -1,5 +1,5 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Runs holt_store_lineage on simulated nodes, some with the map and some with one database.
+%% @doc Runs holt_store_identity on simulated nodes, some with the map and some with one database.
 %% Answers are late or missing, and an entity may still write after its node has been refused.
 -module(holt_store_mix_tests).
 
@@ -103,8 +103,8 @@ copy_admits_the_refused_node_once_it_is_complete_test() ->
     ?assertEqual([], serving(map, Committed) ++ serving(database, Committed)),
     Opened = mark(#{map => moved}, Committed),
     ?assertEqual({{refused, moved}, passed}, {verdict(1, Opened), verdict(2, Opened)}),
-    ?assert(holt_store_lineage:is_paused(state(1, Opened))),
-    ?assertNot(holt_store_lineage:is_paused(state(3, settle(boot(map, Opened))))).
+    ?assert(holt_store_identity:is_paused(state(1, Opened))),
+    ?assertNot(holt_store_identity:is_paused(state(3, settle(boot(map, Opened))))).
 
 joiner_waits_for_the_mark_of_a_closed_map_test() ->
     Closed = mark(#{map => moved}, map_with_states()),
@@ -116,7 +116,7 @@ joiner_waits_for_the_mark_of_a_closed_map_test() ->
 %%--------------------------------------------------------------------
 
 seeds(Run) ->
-    holt_store_lineage_tests:seeds(Run).
+    holt_store_identity_tests:seeds(Run).
 
 assert_winner(Side, World) ->
     ?assertEqual(named(Side, World), serving(map, World) ++ serving(database, World)).
@@ -162,7 +162,7 @@ each(Action, #world{nodes = Nodes} = World) ->
 
 boot(Side, #world{nodes = Nodes} = World) ->
     Name = lists:max([0 | maps:keys(Nodes)]) + 1,
-    State = holt_store_lineage:new(Side, {Name, Name}, passed),
+    State = holt_store_identity:new(Side, {Name, Name}, passed),
     set(Name, #node{side = Side, state = State}, World).
 
 stop(Name, #world{nodes = Nodes} = World) ->
@@ -174,7 +174,7 @@ act(Action, Name, World) ->
 act({inform, Event}, Name, #node{inbox = Inbox} = Node, World) ->
     set(Name, Node#node{inbox = lists:uniq(Inbox ++ [Event])}, World);
 act(retry, Name, #node{state = State, answer = Answer}, World) ->
-    case Answer =:= none andalso holt_store_lineage:retry_ms(State) =/= infinity of
+    case Answer =:= none andalso holt_store_identity:retry_ms(State) =/= infinity of
         true -> act({inform, retry}, Name, World);
         false -> World
     end;
@@ -192,13 +192,13 @@ act(write, Name, #node{side = map} = Node, World) ->
 act(write, _Name, #node{side = database}, World) ->
     World#world{has_rows = true};
 act(restart, Name, #node{side = Side, state = State, has_states = HasStates}, World) ->
-    New = holt_store_lineage:new(Side, {Name, Name}, holt_store_lineage:lasting_verdict(State)),
+    New = holt_store_identity:new(Side, {Name, Name}, holt_store_identity:lasting_verdict(State)),
     set(Name, #node{side = Side, state = New, has_states = HasStates}, World);
 act(work, Name, #node{answer = none, inbox = [], state = State} = Node, World) ->
-    Work = holt_store_lineage:next(maps:keys(World#world.nodes) -- [Name], State),
+    Work = holt_store_identity:next(maps:keys(World#world.nodes) -- [Name], State),
     set(Name, Node#node{answer = answer(Work, Name, Node, World)}, World);
 act(work, Name, #node{answer = Answer, inbox = Inbox, state = State} = Node, World) ->
-    Next = lists:foldl(fun holt_store_lineage:step/2, State, lists:delete(none, [Answer | Inbox])),
+    Next = lists:foldl(fun holt_store_identity:step/2, State, lists:delete(none, [Answer | Inbox])),
     set(Name, Node#node{answer = none, inbox = [], state = Next}, World).
 
 answer(idle, _Name, _Node, _World) ->
@@ -207,7 +207,7 @@ answer(survey, _Name, #node{side = Side}, World) ->
     {surveyed, table(Side, World)};
 answer({ask, Peers}, _Name, #node{side = Side, state = State}, World) ->
     %% Any other node passes for lack of evidence if its peers are silent.
-    IsRefused = holt_store_lineage:lasting_verdict(State) =/= passed,
+    IsRefused = holt_store_identity:lasting_verdict(State) =/= passed,
     Ask = fun
         (Peer) when Side =:= map, IsRefused -> or_fault(standing(Side, Peer), silent, World);
         (Peer) -> standing(Side, Peer)
@@ -229,16 +229,16 @@ table(Side, #world{marks = Marks}) when is_map_key(Side, Marks) -> {closed, map_
 table(map, _World) -> ok;
 table(database, World) -> or_fault(ok, {failed, down}, World).
 
-standing(Side, #node{side = Side, state = State}) -> holt_store_lineage:standing(State);
+standing(Side, #node{side = Side, state = State}) -> holt_store_identity:standing(State);
 standing(_Side, _Peer) -> mixed.
 
 find(none) -> none;
 find(Lineage) -> {same, Lineage}.
 
 stance(Asker, #node{side = database, state = State}) ->
-    holt_store_lineage:database_stance(Asker, State);
+    holt_store_identity:database_stance(Asker, State);
 stance(_Asker, #node{state = State, has_entities = HasEntities, has_states = HasStates}) ->
-    holt_store_mix:map_stance(holt_store_lineage:phase(State), HasEntities, HasStates).
+    holt_store_mix:map_stance(holt_store_identity:phase(State), HasEntities, HasStates).
 
 or_fault(Result, _Fault, #world{is_faulty = false}) -> Result;
 or_fault(Result, Fault, _World) -> pick([Fault | lists:duplicate(7, Result)]).
@@ -247,7 +247,7 @@ named(Side, #world{nodes = Nodes}) ->
     [Name || {Name, #node{side = Its}} <- maps:to_list(Nodes), Its =:= Side].
 
 serving(Side, World) -> [Name || Name <- named(Side, World), verdict(Name, World) =:= passed].
-verdict(Name, World) -> holt_store_lineage:verdict(state(Name, World)).
+verdict(Name, World) -> holt_store_identity:verdict(state(Name, World)).
 state(Name, World) -> (node_of(Name, World))#node.state.
 node_of(Name, #world{nodes = Nodes}) -> map_get(Name, Nodes).
 set(Name, Node, #world{nodes = Nodes} = World) -> World#world{nodes = Nodes#{Name => Node}}.

@@ -47,9 +47,10 @@ pause_of_a_quick_store_refuses_nothing_test() ->
 
 save_that_has_absorbed_a_cast_is_not_refused_test() ->
     Profile = profile(1),
-    Submit = fun(Job, Copy) -> element(2, holt_writer_copy:submit(Job, Copy)) end,
+    Submit = fun(Job, Copy) -> element(2, holt_writer_entity:submit(Job, Copy)) end,
     Deadline = fun(Jobs) ->
-        holt_writer_copy:deadline(lists:foldl(Submit, holt_writer_copy:new(Profile, <<>>), Jobs))
+        New = holt_writer_entity:new(Profile, <<>>),
+        holt_writer_entity:deadline(lists:foldl(Submit, New, Jobs))
     end,
     Call = job(?SAVE),
     ?assertEqual(9000, Deadline([Call#job{deadline = 9000}, Call])),

@@ -19,8 +19,8 @@ is_done(Id) ->
 
 %% Returns whether the stored row of a stream's sender has casts of it.
 is_in_row(Stream) ->
-    {{_, Sender}, _Kind} = holt_entity_outbox:sender(Stream),
-    holt_entity_outbox:is_open(Stream, fetch({outbox, Sender}, holt_entity_outbox:new())).
+    {{_, Sender}, _Kind} = holt_stored_casts:sender(Stream),
+    holt_stored_casts:is_open(Stream, fetch({outbox, Sender}, holt_stored_casts:new())).
 
 is_applied_in(Inbox, Id) ->
     {Stream, Position} = get({source, Id}),

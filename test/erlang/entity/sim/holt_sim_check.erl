@@ -128,7 +128,7 @@ unfinished() ->
         [{queued, Place} || Place <- holt_sim_waiting:places()] ++
         [requests || Node <- holt_sim:nodes(), holt_sim_client:open_requests(Node) > 0] ++
         [{copy, Copy} || Copy <- holt_sim_entity:unfinished()] ++
-        [outbox || #{outbox := Outbox} <- Rows, not holt_entity_outbox:is_empty(Outbox)] ++
+        [outbox || #{outbox := Outbox} <- Rows, not holt_stored_casts:is_empty(Outbox)] ++
         [blank_row || #{marks := #{blank := true}} <- Rows] ++
         [expiry || ExpireMs =/= infinity, Rows =/= []] ++
         [task || Row <- Rows, map_size(holt_sim_tasks:in_row(Row)) > 0] ++

@@ -24,7 +24,7 @@ find(Sender, {Stream, Event}) ->
                 node = holt_sim_entity:node_of(Sender),
                 receiver = Entity,
                 stream = Stream,
-                courier = holt_entity_courier:new(Receiver, Stream, Closing)
+                courier = holt_stored_cast_sender:new(Receiver, Stream, Closing)
             }),
             put({couriers, Sender}, Others#{Stream => Id}),
             Id
@@ -49,7 +49,7 @@ drain(Id) ->
         #process{is_busy = false, node = Node, courier = Courier} = Process ->
             Timer = holt_sim:id(),
             put({courier, Id}, Process#process{timer = Timer}),
-            Ms = holt_entity_courier:wait_ms(holt_sim:now(), Courier),
+            Ms = holt_stored_cast_sender:wait_ms(holt_sim:now(), Courier),
             holt_sim_pauses:courier_waits(Id, Ms),
             TimeOut = fun() -> time_out(Id, Timer, get({courier, Id})) end,
             Ms =:= infinity orelse at(Ms, Node, TimeOut);
@@ -70,7 +70,7 @@ time_out(Id, Timer, #process{timer = Timer, mailbox = []} = Process) -> step(Id,
 time_out(_Id, _Timer, _Process) -> ok.
 
 step(Id, Event, #process{courier = Courier} = Process) ->
-    {Next, Effects} = holt_entity_courier:step(Event, holt_sim:now(), Courier),
+    {Next, Effects} = holt_stored_cast_sender:step(Event, holt_sim:now(), Courier),
     holt_sim:trace("courier ~p: ~0P ~0P", [Id, Event, 12, Effects, 12]),
     holt_sim_pauses:courier_stepped(Id, Event, Effects),
     put({courier, Id}, Process#process{courier = Next, timer = none, is_busy = false}),
@@ -95,7 +95,7 @@ execute({report, _} = Event, _Id, #process{sender = Sender}) ->
 execute({failed, {Number, _}, Why, Figures}, _Id, #process{node = Node, stream = Stream}) ->
     #{failures := Failures, backoff_ms := Ms} = Figures,
     put({stuck, Node, Stream}, {Number, Failures, Why, holt_sim:now() + Ms}),
-    {{_, Sender}, _Kind} = holt_entity_outbox:sender(Stream),
+    {{_, Sender}, _Kind} = holt_stored_casts:sender(Stream),
     holt_sim_client:repair(Sender, {cast, Stream, Number});
 execute(exit, Id, _Process) ->
     erase({courier, Id});
@@ -114,7 +114,7 @@ result({exit, Why}) -> {error, Why}.
 audit(Copy, []) ->
     holt_sim_entity:post(Copy, audited);
 audit(Copy, [Stream | Streams]) ->
-    {{_, Sender}, _Kind} = holt_entity_outbox:sender(Stream),
+    {{_, Sender}, _Kind} = holt_stored_casts:sender(Stream),
     Request = #request{operation = {audit, Stream}},
     holt_sim_client:call(holt_sim_entity:node_of(Copy), Sender, Request, fun(Result) ->
         Result =:= {ok, confirmed} andalso holt_sim_entity:post(Copy, {received, {stream, Stream}}),

@@ -60,7 +60,7 @@ runs(Copy, Id, #run{outbox = Outbox, has_deferred = HasDeferred, callback = Call
     MustWait =
         erase({is_backlog_full, Copy}) =:= true andalso can_wait(Copy, Id, Callback) andalso
             holt_sim:now() < get({stall_ms, Copy}),
-    Bytes = holt_entity_outbox:moving_bytes({sim, holt_sim_entity:entity_of(Copy)}, Outbox),
+    Bytes = holt_stored_casts:moving_bytes({sim, holt_sim_entity:entity_of(Copy)}, Outbox),
     #{state_bytes_max := Max} = holt_sim:setting(config),
     ?ENSURE(not MustWait orelse 2 * Bytes =< Max, {backlog_unbounded, Id}).
 
@@ -86,7 +86,7 @@ refused(#result{id = Id, callback = Callback, casts = Casts}, Copy) ->
 is_busy(Casts, Copy) ->
     {Outbox, _} = get({before, Copy}),
     #request{load = Load} = holt_sim_turns:request(Copy),
-    IsMoving = holt_entity_outbox:bytes(Outbox) > holt_entity_outbox:failing_bytes(Outbox),
+    IsMoving = holt_stored_casts:bytes(Outbox) > holt_stored_casts:failing_bytes(Outbox),
     map_size(Load) > 0 orelse (Casts =/= [] andalso IsMoving).
 
 %% A refusal would lose the replies to deferred calls.
@@ -100,7 +100,7 @@ accepted(#result{id = Id, callback = Callback} = Result, Copy, Effects) ->
     end.
 
 note_backlog(Data, Releases, Outbox, Copy) ->
-    IsHealthy = holt_entity_outbox:failing_bytes(Outbox) =:= 0,
+    IsHealthy = holt_stored_casts:failing_bytes(Outbox) =:= 0,
     put({is_backlog_full, Copy}, IsHealthy andalso is_backlog_full(Data, Releases, Outbox)).
 
 has_room(#result{id = Id}, Data, Releases, Outbox, Copy) ->
@@ -112,9 +112,9 @@ has_room(#result{id = Id}, Data, Releases, Outbox, Copy) ->
 is_backlog_full(Data, Releases, Outbox) ->
     #{state_bytes_max := Max} = holt_sim:setting(config),
     Receivers = [Receiver || {_, {parcel, #{receiver := Receiver}}} <- Releases],
-    HasShare = fun(Receiver) -> 8 * holt_entity_outbox:bytes(Receiver, Outbox) > Max end,
+    HasShare = fun(Receiver) -> 8 * holt_stored_casts:bytes(Receiver, Outbox) > Max end,
     IsTooLarge =
         holt_writer_row:bytes(Data) > Max andalso Receivers =/= [] andalso
-            not holt_entity_outbox:is_empty(Outbox) andalso
-            holt_entity_outbox:failing_bytes(Outbox) =:= 0,
+            not holt_stored_casts:is_empty(Outbox) andalso
+            holt_stored_casts:failing_bytes(Outbox) =:= 0,
     IsTooLarge orelse lists:any(HasShare, Receivers).

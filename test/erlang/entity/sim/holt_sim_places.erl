@@ -97,7 +97,7 @@ event({hurry, Senders}, Copy) ->
 event({request, #request{operation = {casts, Messages}, from = {Courier, _}}}, Copy) ->
     note_sender({node, node(Courier)}, Messages, Copy);
 event({request, #request{operation = {stream, {Stream, _, _, Messages}}}}, Copy) ->
-    note_sender({entity, element(1, holt_entity_outbox:sender(Stream))}, Messages, Copy);
+    note_sender({entity, element(1, holt_stored_casts:sender(Stream))}, Messages, Copy);
 event(_Other, _Copy) ->
     ok.
 

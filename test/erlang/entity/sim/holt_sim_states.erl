@@ -34,7 +34,7 @@ was_current(Entity, Value, Id) ->
 is_expired(#state{alarms = Alarms, tasks = Tasks, changed_ms = ChangedMs}, Outbox, Now) ->
     #{expire_ms := Ms} = holt_sim:setting(config),
     Ms =/= infinity andalso ChangedMs =/= none andalso ChangedMs + Ms =< Now andalso
-        map_size(Alarms) + map_size(Tasks) =:= 0 andalso holt_entity_outbox:is_empty(Outbox).
+        map_size(Alarms) + map_size(Tasks) =:= 0 andalso holt_stored_casts:is_empty(Outbox).
 
 row(none) ->
     holt_entity_row:blank(1);
@@ -133,7 +133,7 @@ effect({store, #job{number = Number, operation = {save, Data, Due}}, _}, Copy) -
     #{row_bytes_max := Max} = holt_sim:setting(config),
     #{receipts := Receipts, outbox := Outbox} = Row = row(Data),
     IsResumed = Due =< unix_ms(Copy) + ?RESUME_MS,
-    ?ENSURE(IsResumed orelse holt_entity_outbox:is_empty(Outbox), {due_late, entity_of(Copy)}),
+    ?ENSURE(IsResumed orelse holt_stored_casts:is_empty(Outbox), {due_late, entity_of(Copy)}),
     %% Tickets may take a row a little beyond its limit.
     Bytes = holt_writer_row:bytes(Data),
     ?ENSURE(Bytes =< Max orelse map_size(Receipts) > 0, {row_too_large, Copy}),
@@ -258,7 +258,7 @@ latest_due(#{outbox := Outbox}, Entity) ->
     #{expire_ms := Ms} = holt_sim:setting(config),
     #state{changed_ms = ChangedMs, tasks = Tasks} = State = stored(Entity),
     Alarm = first_alarm(maps:to_list(times(State)), Entity),
-    case ChangedMs =/= none andalso holt_entity_outbox:is_empty(Outbox) of
+    case ChangedMs =/= none andalso holt_stored_casts:is_empty(Outbox) of
         false -> min(Alarm, 1 bsl 62);
         true when Alarm =:= none, Ms =/= infinity, map_size(Tasks) =:= 0 -> ChangedMs + Ms;
         true -> Alarm

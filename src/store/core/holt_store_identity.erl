@@ -22,7 +22,7 @@
 %%
 %% Maps merge, so they have no lineage to compare.  Between a map and a database,
 %% {@link holt_store_mix} decides.
--module(holt_store_lineage).
+-module(holt_store_identity).
 
 -export([new/3, next/2, step/2, verdict/1, lasting_verdict/1]).
 -export([standing/1, phase/1, database_stance/2, is_paused/1, is_surveyed/2, unmet/2, retry_ms/1]).

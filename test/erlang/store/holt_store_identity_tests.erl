@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Runs holt_store_lineage on simulated nodes that boot, connect, stop and lose their database.
-%% Answers are late, and announcements late or repeated.
--module(holt_store_lineage_tests).
+%% @doc Runs holt_store_identity on simulated nodes that boot, connect, stop and lose their
+%% database.  Answers are late, and announcements late or repeated.
+-module(holt_store_identity_tests).
 
 -include_lib("eunit/include/eunit.hrl").
 
@@ -69,7 +69,7 @@ refusal_names_one_peer_while_that_is_present_test() ->
     _ = rand:seed(exsss, 1),
     Refused = settle(boot(3, copy, true, settle(boot(2, main, true, #{})))),
     Joined = settle(boot(1, main, true, Refused)),
-    Verdict = fun(World) -> holt_store_lineage:verdict(state(3, World)) end,
+    Verdict = fun(World) -> holt_store_identity:verdict(state(3, World)) end,
     ?assertEqual({refused, {other_rows, 2}}, Verdict(Joined)),
     ?assertEqual({refused, {other_rows, 1}}, Verdict(settle(stop(2, Joined)))).
 
@@ -79,7 +79,7 @@ refusal_ends_when_the_type_of_the_peer_is_moved_test() ->
     Verdict = fun(Mark) ->
         Closed = step({surveyed, {closed, Mark}}, 1, Refused),
         Worked = lists:foldl(fun each/2, Closed, lists:duplicate(20, work)),
-        holt_store_lineage:verdict(state(2, Worked))
+        holt_store_identity:verdict(state(2, Worked))
     end,
     ?assertEqual([{refused, {other_rows, 1}}, passed], lists:map(Verdict, [copying, moved])).
 
@@ -129,7 +129,7 @@ run(Start, Dbs, Rule) ->
 settle(World) ->
     Up = maps:map(fun(_Name, Node) -> Node#node{is_up = true} end, World),
     Settled = rounds(each(connect, Up)),
-    Waits = [holt_store_lineage:retry_ms(state(Name, Settled)) || Name <- having(passed, Settled)],
+    Waits = [holt_store_identity:retry_ms(state(Name, Settled)) || Name <- having(passed, Settled)],
     ?assertEqual([], [Ms || Ms <- Waits, Ms =/= infinity]),
     Settled.
 
@@ -142,7 +142,7 @@ each(Action, World) ->
 
 %% A node's name is also the time of its boot.
 boot(Name, Db, IsConnected, World) ->
-    State = holt_store_lineage:new(database, {Name, Name}, passed),
+    State = holt_store_identity:new(database, {Name, Name}, passed),
     World#{Name => #node{state = State, db = Db, is_connected = IsConnected}}.
 
 stop(Name, World) ->
@@ -163,13 +163,13 @@ act(Event, Name, #node{answer = none}, World) when Event =:= doubt; Event =:= re
 act(Event, _Name, _Busy, World) when Event =:= doubt; Event =:= readmit ->
     World;
 act(restart, Name, #node{state = State} = Node, World) ->
-    Kept = holt_store_lineage:lasting_verdict(State),
-    New = holt_store_lineage:new(database, {?STEPS, rand:uniform()}, Kept),
+    Kept = holt_store_identity:lasting_verdict(State),
+    New = holt_store_identity:new(database, {?STEPS, rand:uniform()}, Kept),
     World#{Name := Node#node{state = New, answer = none}};
 act(outage, Name, Node, World) ->
     World#{Name := Node#node{is_up = not Node#node.is_up}};
 act(retry, Name, #node{answer = none, state = State}, World) ->
-    case holt_store_lineage:retry_ms(State) of
+    case holt_store_identity:retry_ms(State) of
         infinity -> World;
         _Ms -> step(retry, Name, World)
     end;
@@ -178,7 +178,7 @@ act(retry, _Name, _Busy, World) ->
 act(work, Name, #node{answer = none, inbox = [Peer | Rest]} = Node, World) ->
     step({forget, Peer}, Name, World#{Name := Node#node{inbox = Rest}});
 act(work, Name, #node{answer = none, state = State} = Node, World) ->
-    Work = holt_store_lineage:next(peers(Name, World), State),
+    Work = holt_store_identity:next(peers(Name, World), State),
     World#{Name := Node#node{answer = answer(Work, Node, World)}};
 act(work, Name, #node{answer = Event} = Node, World) ->
     step(Event, Name, World#{Name := Node#node{answer = none}}).
@@ -205,7 +205,7 @@ find(_Db, Lineage, _Peer) -> {other, Lineage}.
 
 step(Event, Name, World) ->
     #node{state = State} = Node = map_get(Name, World),
-    Next = World#{Name := Node#node{state = holt_store_lineage:step(Event, State)}},
+    Next = World#{Name := Node#node{state = holt_store_identity:step(Event, State)}},
     New = lineage(Name, Next),
     Told = [P || New =/= lineage(Name, World), P <- peers(Name, World), lineage(P, World) =/= New],
     notify(Told ++ pick([[], Told]), Name, Next).
@@ -219,7 +219,7 @@ peers(Name, World) ->
     [Peer || lists:member(Name, Connected), Peer <- Connected -- [Name]].
 
 having(Kind, World) ->
-    Has = fun(Name) -> kind(holt_store_lineage:verdict(state(Name, World))) =:= Kind end,
+    Has = fun(Name) -> kind(holt_store_identity:verdict(state(Name, World))) =:= Kind end,
     lists:filter(Has, maps:keys(World)).
 
 kind({Kind, _Reason}) -> Kind;
@@ -227,5 +227,5 @@ kind(Kind) -> Kind.
 
 state(Name, World) -> (map_get(Name, World))#node.state.
 db(Name, World) -> (map_get(Name, World))#node.db.
-lineage(Name, World) -> holt_store_lineage:standing(state(Name, World)).
+lineage(Name, World) -> holt_store_identity:standing(state(Name, World)).
 pick(List) -> lists:nth(rand:uniform(length(List)), List).

@@ -17,7 +17,7 @@
 %% ({@link holt_entity_envelope}).  The latest cast comes first, and has the number `Last'.  A
 %% stored name is left out where it is the type's own.  It lets a cast find a receiver whose module
 %% has been renamed.
--module(holt_entity_outbox).
+-module(holt_stored_casts).
 
 -export([new/0, from_entries/1, to_entries/1, new_stream/4, opened_ms/1, sender/1]).
 -export([append/3, parcels/1, report/2, close/2]).
@@ -154,7 +154,7 @@ parcels(#outbox{unsent = Unsent, kinds = Kinds}) ->
 
 %% @doc Takes a courier's report, and returns whether casts have left the outbox.  A report may come
 %% twice, also after its stream was closed.
--spec report(holt_entity_courier:report(), outbox()) -> {HasShrunk :: boolean(), outbox()}.
+-spec report(holt_stored_cast_sender:report(), outbox()) -> {HasShrunk :: boolean(), outbox()}.
 report({Receiver, Stream, Applied, Condition}, #outbox{drained = Drained} = Outbox) ->
     case {Outbox#outbox.unsent, Drained} of
         {#{Receiver := {Stream, Last, Casts} = Entry}, _} ->
@@ -166,7 +166,7 @@ report({Receiver, Stream, Applied, Condition}, #outbox{drained = Drained} = Outb
             {false, Outbox}
     end.
 
--spec keep(non_neg_integer(), address(), Entry, holt_entity_courier:condition(), outbox()) ->
+-spec keep(non_neg_integer(), address(), Entry, holt_stored_cast_sender:condition(), outbox()) ->
     outbox()
 when
     Entry :: {stream(), Last :: pos_integer(), [binary(), ...]}.

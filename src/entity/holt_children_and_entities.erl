@@ -5,7 +5,7 @@
 %% entity is to passivate it.
 %%
 %% Each function takes any supervisor, and finds no entities in one that is not a type's.
--module(holt_entity_children).
+-module(holt_children_and_entities).
 
 -export([find/2, id_of/2, list/1, list_local/1, count/1, is_confirmed/4, call/4]).
 -export([passivate/3, release/3, move/3, rebalance/3]).

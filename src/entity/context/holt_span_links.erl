@@ -5,7 +5,7 @@
 %% The sender's node and depth travel as two further headers, which propagators ignore.  Release
 %% 0.6.0 sends neither.  The depth is the number of handlers between a trace's root and the sender,
 %% so its limit ends a loop through any number of entities.
--module(holt_context_lineage).
+-module(holt_span_links).
 
 -export([headers/1, is_local/1, relation/3]).
 

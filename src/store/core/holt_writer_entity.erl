@@ -19,7 +19,7 @@
 %% An error that seems to be of the row may be of the whole table.  So the job waits for a trial
 %% ({@link holt_store_trial}), and fails with `rolled_back' unless that passes.  The table may have
 %% recovered just before the trial, so the row is blamed only if it is then refused again.
--module(holt_writer_copy).
+-module(holt_writer_entity).
 
 -export([new/2, profile/1, key/1, lane/1, bytes/1, deadline/1, is_waiting/2, is_patient/2]).
 -export([submit/2, cancel/1, start/2, finish/4, pause/1, resume/1, refuse/2, shed/1]).

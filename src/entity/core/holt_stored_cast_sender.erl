@@ -5,7 +5,7 @@
 %% A courier needs nothing from its entity, which may be in a long callback.  After a failure it has
 %% the store confirm the entity's token, so the courier of an outdated copy stops.  One whose entity
 %% has exited delivers what it can, and leaves the rest to the entity's successor.
--module(holt_entity_courier).
+-module(holt_stored_cast_sender).
 
 -export([new/3, step/3, wait_ms/2, queued/1]).
 
@@ -25,9 +25,9 @@
 %% `crashing' is a failure of the receiver's own that no delivery of its backlog would end.
 -type condition() :: moving | resting | paused | failing | crashing.
 -type report() ::
-    {holt_entity_outbox:address(), holt_entity_outbox:stream(), Applied :: integer(), condition()}.
+    {holt_stored_casts:address(), holt_stored_casts:stream(), Applied :: integer(), condition()}.
 %% What the entity sends.  `skip': it has discarded this cast.  `retry' ends a pause.
--type order() :: {parcel, holt_entity_outbox:parcel()} | close | {skip, pos_integer()} | retry.
+-type order() :: {parcel, holt_stored_casts:parcel()} | close | {skip, pos_integer()} | retry.
 %% What an earlier courier has left of a cast: its failures, the last reason, the rest of the pause.
 -type failure() :: {Number :: pos_integer(), Failures :: pos_integer(), Why :: term(), integer()}.
 -type event() ::
@@ -53,8 +53,8 @@
 -type cast() :: {Number :: pos_integer(), binary()}.
 
 -record(courier, {
-    receiver :: holt_entity_outbox:address(),
-    stream :: holt_entity_outbox:stream(),
+    receiver :: holt_stored_casts:address(),
+    stream :: holt_stored_casts:stream(),
     idle_ms :: non_neg_integer(),
     %% `resting': the entity knows that the queue is empty.
     mode = resting :: resting | ready | delivering | confirming | paused | closing,
@@ -77,7 +77,7 @@
 -type step() :: {courier(), [effect()]}.
 
 %% @doc Returns a courier.  `at_once' closes its stream without waiting for further casts.
--spec new(holt_entity_outbox:address(), holt_entity_outbox:stream(), when_idle | at_once) ->
+-spec new(holt_stored_casts:address(), holt_stored_casts:stream(), when_idle | at_once) ->
     courier().
 new(Receiver, Stream, when_idle) ->
     #courier{receiver = Receiver, stream = Stream, idle_ms = ?IDLE_MS};
