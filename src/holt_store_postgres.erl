@@ -70,14 +70,13 @@ schema() ->
 %% </ul>
 -spec schema(#{table => table(), version => 1 | 2, from => 1} | [{atom(), term()}]) -> [binary()].
 schema(Options) ->
-    ?ANSWER(schema_sql(options(Options, #{version => 1, from => none})), [Options]).
+    Rows = [{version, 1, {integer, 1, 2}, "1 or 2"}, {from, none, any}],
+    ?ANSWER(schema_sql(options(Options, Rows)), [Options]).
 
 -spec schema_sql(checked()) ->
     [binary()] | {invalid, holt_options:cause()}.
 schema_sql({error, Cause}) ->
     {invalid, Cause};
-schema_sql({ok, #{version := Version}, _Table}) when Version =/= 1, Version =/= 2 ->
-    {invalid, {bad_option, version, Version, "1 or 2"}};
 schema_sql({ok, #{version := Version, from := none}, Table}) ->
     holt_postgres_schema:create(Table, Version);
 schema_sql({ok, #{version := 2, from := 1}, Table}) ->
@@ -106,15 +105,13 @@ index(Fields) ->
 -spec index([atom() | binary(), ...], Options) -> [binary()] when
     Options :: #{table => table(), concurrently => boolean()} | [{atom(), term()}].
 index(Fields, Options) ->
-    Checked = options(Options, #{concurrently => false}),
+    Checked = options(Options, [{concurrently, false, boolean}]),
     Sql = index_sql(holt_postgres_schema:fields(Fields), Checked),
     ?ANSWER(Sql, [Fields, Options]).
 
 -spec index_sql([binary()] | error, checked()) -> [binary()] | {invalid, holt_error:cause()}.
 index_sql(_Names, {error, Cause}) ->
     {invalid, Cause};
-index_sql(_Names, {ok, #{concurrently := Other}, _Table}) when not is_boolean(Other) ->
-    {invalid, {bad_option, concurrently, Other, "true or false"}};
 index_sql(error, _Checked) ->
     {invalid, not_field_names};
 index_sql(Names, {ok, #{concurrently := Concurrently}, Table}) ->
@@ -124,15 +121,13 @@ index_sql(Names, {ok, #{concurrently := Concurrently}, Table}) ->
 -spec init(map(), holt_store:context()) -> {ok, handle()} | {error, holt_store:refusal()}.
 init(Options, #{kind := Kind}) ->
     Query = maps:get(query, Options, undefined),
-    Resends = maps:get(resends, Options, Query =/= {pgo, query, []}),
-    case {options(Options, #{query => Query, resends => Resends}), check_query(Query)} of
+    Rows = [{query, optional, any}, {resends, Query =/= {pgo, query, []}, boolean}],
+    case {options(Options, Rows), check_query(Query)} of
         {{error, Cause}, _} ->
             {error, Cause};
         {_, {expected, Expected}} ->
             {error, {bad_option, query, Query, Expected}};
-        _ when not is_boolean(Resends) ->
-            {error, {bad_option, resends, Resends, "true or false"}};
-        {{ok, _, Table}, ok} ->
+        {{ok, #{resends := Resends}, Table}, ok} ->
             Quoted = holt_postgres_schema:quoted(Table),
             {ok, #{
                 query => Query,
@@ -203,16 +198,12 @@ is_query({Module, Function, Arguments}) when
 is_query(_Other) ->
     false.
 
-%% Checks that there are no options but `table' and those with a default.
--spec options(Given :: term(), Defaults :: map()) -> checked().
-options(Given, Defaults) ->
-    case holt_options:merge(Given, Defaults#{table => ?TABLE}) of
-        {ok, Options} when map_size(Options) =:= map_size(Defaults) + 1 ->
-            table(Options);
-        {ok, Options} ->
-            {error, {unknown_option, hd(maps:keys(Options) -- [table | maps:keys(Defaults)])}};
-        {error, Cause} ->
-            {error, Cause}
+%% Checks `table' and the options with these rows.
+-spec options(Given :: term(), holt_validator:table()) -> checked().
+options(Given, Rows) ->
+    case holt_options:check(Given, [{table, ?TABLE, any} | Rows]) of
+        {ok, Options} -> table(Options);
+        {error, Cause} -> {error, Cause}
     end.
 
 -spec table(Options :: map()) -> checked().

@@ -26,6 +26,7 @@
     any
     | not_available
     | boolean
+    | timeout
     | {one_of, [atom(), ...]}
     | {integer | integer_or_infinity, Min :: integer(), Max :: integer() | infinity}
     | fun((term()) -> boolean() | {error, holt_options:cause()})
@@ -87,6 +88,8 @@ run(any, _Value) ->
     true;
 run(boolean, Value) ->
     is_boolean(Value);
+run(timeout, Value) ->
+    holt_deadline:timeout_ms(Value) =/= error;
 run({one_of, Atoms}, Value) ->
     lists:member(Value, Atoms);
 run({integer, Min, Max}, Value) ->
@@ -107,6 +110,8 @@ expected({_, _, _, Expected}) ->
     Expected;
 expected({_, _, boolean}) ->
     "true or false";
+expected({_, _, timeout}) ->
+    "milliseconds or infinity";
 expected({_, _, {one_of, [Only]}}) ->
     atom_to_list(Only);
 expected({_, _, {one_of, Atoms}}) ->

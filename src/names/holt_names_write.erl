@@ -26,14 +26,17 @@ start(Settings, Name, Start, Options) ->
 -spec start(holt_named:settings(), term(), term(), Options :: term(), [holt_nif:member()]) ->
     {ok, pid()} | {error, term()} | {exit, timeout} | invalid().
 start(#{restart := Restart} = Settings, Name, Start, Options, Avoided) ->
-    Defaults = #{restart => Restart, shutdown => default, timeout => infinity, handoff => default},
-    with_options(Options, Defaults, fun(#{timeout := Timeout, handoff := Handoff} = All) ->
+    Table = [
+        {restart, Restart, any},
+        {shutdown, default, any},
+        {timeout, infinity, any},
+        {handoff, default, {one_of, [true, false, default]}, "true or false"}
+    ],
+    with_options(Options, Table, fun(#{timeout := Timeout, handoff := Handoff} = All) ->
         Spec = without_default_shutdown(All#{id => Name, start => Start}),
         case {holt_child:parse(Spec, #{ids => unique}), holt_deadline:timeout_ms(Timeout)} of
             {_, error} ->
                 {invalid, not_a_timeout};
-            _ when not is_boolean(Handoff), Handoff =/= default ->
-                {invalid, {bad_option, handoff, Handoff, "true or false"}};
             {{ok, _, Plain}, _} ->
                 Child = with_handoff(Handoff, Plain#{avoid => Avoided}),
                 case holt_deadline:within(fun() -> start(Settings, Name, Child) end, Timeout) of
@@ -57,13 +60,10 @@ without_default_shutdown(Spec) -> Spec.
 with_handoff(default, Child) -> Child;
 with_handoff(IsOn, Child) -> Child#{handoff => IsOn}.
 
--spec with_options(term(), Defaults :: map(), fun((map()) -> term())) -> term().
-with_options(Options, Defaults, Do) when Options =:= #{} ->
-    Do(Defaults);
-with_options(Options, Defaults, Do) ->
-    case holt_options:merge(Options, Defaults) of
-        {ok, All} when map_size(All) =:= map_size(Defaults) -> Do(All);
-        {ok, All} -> {invalid, {unknown_option, hd(maps:keys(All) -- maps:keys(Defaults))}};
+-spec with_options(Options :: term(), holt_validator:table(), fun((map()) -> term())) -> term().
+with_options(Options, Table, Do) ->
+    case holt_options:check(Options, Table) of
+        {ok, All} -> Do(All);
         {error, Cause} -> {invalid, Cause}
     end.
 
@@ -180,10 +180,9 @@ is_started_for(Keeper) ->
 %% @doc Checks the options for the removal of a name, and returns what becomes of its process.
 -spec removal(Options :: term()) -> stop | release | invalid().
 removal(Options) ->
-    with_options(Options, #{stop => false}, fun
+    with_options(Options, [{stop, false, boolean}], fun
         (#{stop := true}) -> stop;
-        (#{stop := false}) -> release;
-        (#{stop := Other}) -> {invalid, {bad_option, stop, Other, "true or false"}}
+        (#{stop := false}) -> release
     end).
 
 %% @doc Removes a name.

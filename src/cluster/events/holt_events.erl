@@ -310,18 +310,13 @@ checked(_) -> ok.
 %% Existing rows are for those who begin; who resumes and cannot may want them, too.
 -spec parse(term()) -> {ok, none | token(), Initial :: boolean()} | {error, holt_options:cause()}.
 parse(Options) ->
-    case holt_options:merge(Options, #{}) of
-        {ok, Map} ->
-            From = maps:get(from, Map, none),
-            Initial = maps:get(initial, Map, From =:= none),
-            case {maps:keys(Map) -- [from, initial], is_token(From), is_boolean(Initial)} of
-                {[Key | _], _, _} -> {error, {unknown_option, Key}};
-                {_, false, _} -> {error, {bad_option, from, From, "a token of an earlier message"}};
-                {_, _, false} -> {error, {bad_option, initial, Initial, "true or false"}};
-                {[], true, true} -> {ok, From, Initial}
-            end;
-        {error, Cause} ->
-            {error, Cause}
+    Table = [
+        {from, none, fun is_token/1, "a token of an earlier message"},
+        {initial, optional, boolean}
+    ],
+    case holt_options:check(Options, Table) of
+        {ok, #{from := From} = All} -> {ok, From, maps:get(initial, All, From =:= none)};
+        {error, Cause} -> {error, Cause}
     end.
 
 -spec is_token(term()) -> boolean().

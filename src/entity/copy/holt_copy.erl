@@ -21,7 +21,7 @@
 run(Types, Options) ->
     try
         Configs = configs(Types),
-        To = target(holt_options:merge(Options, #{to => undefined})),
+        To = target(holt_options:check(Options, [{to, undefined, any}])),
         Jobs = maps:from_list([{Type, job(Config, To)} || #{name := Type} = Config <- Configs]),
         Ordered = [Type || #{name := Type} <- Configs],
         Outcome = holt_copy_marks:as_copy(Ordered, fun(Copy) -> attempt(Copy, Jobs) end),
@@ -104,8 +104,7 @@ config(Type) ->
     end.
 
 -spec target({ok, Options :: map()} | {error, holt_error:cause()}) -> term().
-target({ok, #{to := To} = Options}) when map_size(Options) =:= 1 -> To;
-target({ok, Options}) -> throw({invalid, {unknown_option, hd(maps:keys(Options) -- [to])}});
+target({ok, #{to := To}}) -> To;
 target({error, Cause}) -> throw({invalid, Cause}).
 
 -spec source(config()) -> holt_entity_store:store().

@@ -43,14 +43,23 @@ is_by_field(#{where := Where, order_by := Order}) ->
 
 -spec given(list | count, Options :: term()) -> map().
 given(Function, Options) ->
-    Known = map_get(Function, #{list => maps:keys(?LIST), count => [where]}),
-    case holt_options:merge(Options, #{}) of
-        {ok, Given} ->
-            _ = [refuse({unknown_option, Key}) || Key <- maps:keys(Given) -- Known],
-            Given;
-        {error, Cause} ->
-            refuse(Cause)
+    case holt_options:check(Options, table(Function)) of
+        {ok, Given} -> Given;
+        {error, Cause} -> refuse(Cause)
     end.
+
+%% It adds no defaults, since the form of a cursor depends on which options are given.
+-spec table(list | count) -> holt_validator:table().
+table(count) ->
+    [{where, optional, any}];
+table(list) ->
+    [
+        {where, optional, any},
+        {order_by, optional, any},
+        {'after', optional, any},
+        {states, optional, boolean},
+        {limit, optional, {integer, 1, infinity}}
+    ].
 
 -spec request(Given :: map(), holt_entity_config:config()) -> request().
 request(Given, #{kind := Kind, index := HasIndex}) ->
@@ -68,20 +77,15 @@ request(Given, #{kind := Kind, index := HasIndex}) ->
         forms => lists:usort([Form || {_, _} = Form <- Tests]),
         order_by => Order,
         'after' => position(Cursor, Format),
-        limit => limit(Limit),
+        limit => Limit,
         read => read(States)
     },
     _ = is_by_field(Query) andalso not HasIndex andalso refuse(no_index),
     #{query => Query, cursors => Format}.
 
--spec limit(term()) -> pos_integer().
-limit(Limit) when is_integer(Limit), Limit >= 1 -> Limit;
-limit(Other) -> refuse({bad_option, limit, Other, "an integer from 1 on"}).
-
--spec read(States :: term()) -> keys | data.
+-spec read(States :: boolean()) -> keys | data.
 read(true) -> data;
-read(false) -> keys;
-read(Other) -> refuse({bad_option, states, Other, "true or false"}).
+read(false) -> keys.
 
 -spec position(Cursor :: term(), holt_entity_cursor:format()) -> holt_store:position() | none.
 position(First, _Format) when First =:= none; First =:= nil; First =:= <<>> ->

@@ -28,25 +28,16 @@
 %% @doc Check what a user says.
 -spec parse(term()) -> {ok, said()} | {error, holt_options:cause()}.
 parse(Attributes) ->
-    case holt_options:merge(Attributes, #{}) of
-        {ok, Said} ->
-            Wrong = [Cause || {Key, Value} <- maps:to_list(Said), Cause <- wrong(Key, Value)],
-            hd([{error, Cause} || Cause <- Wrong] ++ [{ok, Said}]);
-        {error, Cause} ->
-            {error, Cause}
-    end.
+    Labels = lists:concat(["a map of at most ", ?LABELS_BYTES_MAX, " bytes"]),
+    Table = [
+        {weight, optional, {integer, 0, ?WEIGHT_MAX}},
+        {labels, optional, fun are_labels/1, Labels}
+    ],
+    holt_options:check(Attributes, Table).
 
--spec wrong(term(), term()) -> [holt_options:cause()].
-wrong(weight, Weight) when is_integer(Weight), Weight >= 0, Weight =< ?WEIGHT_MAX ->
-    [];
-wrong(weight, Other) ->
-    [{bad_option, weight, Other, lists:concat(["an integer from 0 to ", ?WEIGHT_MAX])}];
-wrong(labels, Labels) ->
-    Expected = lists:concat(["a map of at most ", ?LABELS_BYTES_MAX, " bytes"]),
-    IsGood = is_map(Labels) andalso byte_size(term_to_binary(Labels)) =< ?LABELS_BYTES_MAX,
-    [{bad_option, labels, Labels, Expected} || not IsGood];
-wrong(Key, _) ->
-    [{unknown_option, Key}].
+-spec are_labels(term()) -> boolean().
+are_labels(Labels) ->
+    is_map(Labels) andalso byte_size(term_to_binary(Labels)) =< ?LABELS_BYTES_MAX.
 
 %% @doc Change those of this member; what is not named stays.
 -spec set(Name :: atom(), term()) -> ok | holt_nif:invalid() | {invalid, holt_options:cause()}.
