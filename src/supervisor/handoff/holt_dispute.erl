@@ -362,14 +362,26 @@ is_recorded(Name, Id, Pid) ->
         _ -> false
     end.
 
-%% @doc Returns whether the name was held by a process that has exited on another node, and is free
-%% now.  Waits for its removal to arrive.
+%% @doc Returns whether the name was held by a process that has exited on another node, or whose
+%% node is lost, and is free now.  Waits for the registry, which may notice that after the
+%% supervisor.
 -spec await_stale(dispute() | none) -> boolean().
 await_stale({{Registry, Key, Holder} = Refusal, _How}) when node(Holder) =/= node() ->
-    ask(Refusal) =:= dead andalso holt_causal:await_release(Holder) =:= ok andalso
-        holt_nif:whereis(Registry, Key) =/= Holder;
+    case is_gone(ask(Refusal), node(Holder)) of
+        true ->
+            ok = holt_causal:await_release(Holder),
+            holt_nif:whereis(Registry, Key) =/= Holder;
+        false ->
+            false
+    end;
 await_stale(_Dispute) ->
     false.
+
+%% A node that is only slow to answer keeps its names.
+-spec is_gone(description() | unreachable, node()) -> boolean().
+is_gone(dead, _Node) -> true;
+is_gone(unreachable, Node) -> not holt_remote:is_linked(Node);
+is_gone(_Alive, _Node) -> false.
 
 %% An old daemon does not know the question.
 -spec ask({atom(), term(), pid()}) -> description() | unreachable.

@@ -74,6 +74,33 @@ defmodule Holt.TwinsTest do
     Kinds.once(nodes, Enum.filter(Map.keys(twins), &wanted?/1))
   end
 
+  # Each instance notices a lost node by itself, so the supervisor's retry may come first.
+  test "a retry waits until the registry has hidden the twin's name", %{nodes: [a, b, c] = nodes} do
+    {key, names} = {key_placed_on(a), :holt_remote.process_name(Lab.Names)}
+    refused = {:holt_dispute, :await_stale, 1}
+    Test.call(c, Code, :ensure_loaded!, [:holt_dispute])
+    1 = Test.call(c, :erlang, :trace_pattern, [refused, true, [:call_count]])
+    Lab.set(a, :hold, true)
+    starter = Task.async(fn -> start(c, [key]) end)
+    whereis = fn -> Test.call(c, GenServer, :whereis, [Lab.Kinds.via(key)]) end
+    Lab.await(fn -> is_pid(whereis.()) end)
+    twin = whereis.()
+    Lab.await(fn -> Test.call(a, Lab.Twins, :held?, [twin]) end)
+    Lab.set(a, :hold, false)
+
+    :ok = Test.call(c, :sys, :suspend, [names])
+    Netsplit.split([[a, b], [c]])
+    count = fn -> Test.call(c, :erlang, :trace_info, [refused, :call_count]) end
+    Lab.await(fn -> count.() != {:call_count, 0} end)
+    :ok = Test.call(c, :sys, :resume, [names])
+    assert [{:ok, pid}] = Task.await(starter, 60_000)
+    assert node(pid) == c
+
+    Test.call(a, :erlang, :send, [twin, :go])
+    heal(nodes)
+    Kinds.once(nodes, [key])
+  end
+
   test "a retry that finds its own child returns it", %{nodes: [_, _, c] = nodes} do
     {key, caller, first} = lose_answer(nodes)
     assert Test.call(c, Lab.Twins, :resume, [caller]) == {:ok, first}
