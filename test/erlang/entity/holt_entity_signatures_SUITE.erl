@@ -24,17 +24,14 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 all() ->
-    [
-        rested_entities_ask_nothing_beside_a_peer,
-        script_is_noticed,
-        unconnected_signer_stops_migrate_all,
-        lost_signer_stops_migrate_all,
-        load_begins_before_the_call,
-        passing_error_lets_no_load_go_unsigned,
-        first_load_after_a_pause_of_writes_is_signed,
-        rows_of_signatures_are_reused_and_not_awaited
-    ] ++
+    [script_is_noticed, unconnected_signer_stops_migrate_all] ++
         holt_ct:extended([
+            rested_entities_ask_nothing_beside_a_peer,
+            lost_signer_stops_migrate_all,
+            load_begins_before_the_call,
+            passing_error_lets_no_load_go_unsigned,
+            first_load_after_a_pause_of_writes_is_signed,
+            rows_of_signatures_are_reused_and_not_awaited,
             one_check_vouches_for_all_between_long_polls,
             late_load_signs_again,
             node_that_only_saves_stops_migrate_all,

@@ -23,14 +23,11 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 all() ->
-    [
-        bank_moves_under_load,
-        caller_dies_at_each_step,
-        moved_file_is_refused_until_reopened,
-        reopen_is_refused_beside_the_new_store,
-        refusals_and_foreign_writes
-    ] ++
+    [bank_moves_under_load, moved_file_is_refused_until_reopened] ++
         holt_ct:extended([
+            caller_dies_at_each_step,
+            reopen_is_refused_beside_the_new_store,
+            refusals_and_foreign_writes,
             caller_dies_at_each_step_with_two_databases,
             node_dies_during_the_copy,
             unknown_mark_keeps_the_store_closed,

@@ -20,12 +20,10 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 all() ->
-    [
-        only_a_node_that_is_worse_off_gives_up,
-        locked_table_delays_a_start_and_no_stop,
-        store_that_refuses_the_id_is_judged_by_its_writes
-    ] ++
+    [only_a_node_that_is_worse_off_gives_up] ++
         holt_ct:extended([
+            locked_table_delays_a_start_and_no_stop,
+            store_that_refuses_the_id_is_judged_by_its_writes,
             role_without_a_privilege_is_not_ready,
             idle_node_sends_only_its_polls,
             drained_cluster_leaves_the_alarms_to_another,
