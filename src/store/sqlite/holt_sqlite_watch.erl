@@ -29,6 +29,8 @@
 %% Each look at a file waits for a dirty scheduler, so a busy connection looks at all three only
 %% this often.
 -define(TRUSTED_MS, 5).
+%% Another program has the exclusive lock only while it closes.
+-define(LOCK_MS, 1000).
 
 -type db() :: holt_sqlite_driver:db().
 -type identity() :: {Device :: integer(), Inode :: integer()} | missing | unknown.
@@ -152,18 +154,23 @@ close_with_lost_log(Db, #watch{path = Path, real_path = Real, log = [Wal, _]} = 
     end.
 
 %% SQLite's close writes only under an exclusive lock.  The reader's shared lock denies that to the
-%% writer, and a read-only descriptor cannot take it.  The reader keeps its lock if its read fails,
-%% as it may with another process's log.
+%% writer, and a read-only descriptor cannot take it.
 -spec close_without_write(db(), watch()) -> ok.
 close_without_write(Db, #watch{driver = Driver, real_path = Real}) ->
     holt_sqlite_file:with(Driver, Real, read, fun(Reader) ->
-        try
-            holt_sqlite_driver:query(Reader, "PRAGMA schema_version")
-        catch
-            throw:{sqlite, _Why} -> []
-        end,
+        ok = holt_deadline:poll(fun() -> share_lock(Reader) end, holt_deadline:new(?LOCK_MS), ok),
         holt_sqlite_driver:close(Db)
     end).
+
+%% A reader keeps its lock even if the read fails, as it may with another process's log.
+-spec share_lock(Reader :: db()) -> ok | again.
+share_lock(Reader) ->
+    try holt_sqlite_driver:query(Reader, "PRAGMA schema_version") of
+        _Rows -> ok
+    catch
+        throw:{sqlite, locked} -> again;
+        throw:{sqlite, _Why} -> ok
+    end.
 
 -spec close_with_left_log(db(), watch()) -> ok.
 close_with_left_log(Db, #watch{log = taken}) ->
