@@ -49,8 +49,9 @@ write_seconds(int counter, const char *path)
 {
   uint64_t ns = 0;
 
-  if (counter < 0 || read(counter, &ns, sizeof ns) != sizeof ns)
+  if (counter < 0 || read(counter, &ns, sizeof ns) != sizeof ns) {
     return;
+  }
   FILE *file = fopen(path, "w");
 
   if (file != NULL) {
@@ -70,8 +71,9 @@ main(int argc, char **argv)
   int status = 0;
   pid_t command = fork();
 
-  if (command == 0)
+  if (command == 0) {
     execvp(argv[2], argv + 2);
+  }
   if (command <= 0 || waitpid(command, &status, 0) < 0) {
     perror(argv[2]);
     return FAILED;
