@@ -21,20 +21,23 @@ suite() ->
 
 all() ->
     [
-        types_share_their_statements,
         bad_rows_fail_only_their_type,
         row_trigger_holds_up_only_its_type,
         busy_entity_encodes_a_large_state_once_per_write,
         patch_does_not_hide_a_state_that_is_too_large,
         reads_take_no_step_of_the_machine,
         lone_save_needs_no_collection_in_its_statement,
-        large_entity_stays_awake_once_woken,
         large_entity_with_garbage_hibernates,
         polls_read_a_signature_once,
         child_visits_no_instance_of_a_type,
-        idle_types_are_not_woken,
         call_waits_for_the_supervisor_of_a_starting_type
-    ] ++ holt_ct:extended([large_entity_hibernates_again_without_requests]).
+    ] ++
+        holt_ct:extended([
+            types_share_their_statements,
+            large_entity_stays_awake_once_woken,
+            idle_types_are_not_woken,
+            large_entity_hibernates_again_without_requests
+        ]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(db(Config)).

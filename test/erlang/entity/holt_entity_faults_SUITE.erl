@@ -61,7 +61,7 @@ init_per_testcase(_Case, Config) ->
 
 postgres_loses_and_doubles_nothing(Config) ->
     rand:seed(exsss, list_to_integer(os:getenv("SEED", "1"))),
-    Faults = holt_ct:extended(?FAULTS, [kill, netsplit, database_restart, lost_replies]),
+    Faults = holt_ct:extended(?FAULTS, [kill, netsplit, lost_replies]),
     Total = rounds(Faults, postgres_cluster(Config), 0),
     io:format(user, "~b increments acknowledged, none lost or doubled~n", [Total]).
 
@@ -157,7 +157,7 @@ map_survives_a_kill_and_a_deploy(_Config) ->
     ok = holt_test:restart(A),
     ready(Nodes),
     {Killed, _} = round(kill, World),
-    {#{nodes := [New | _]}, _} = round(deploy, Killed),
+    {#{nodes := [New | _]}, _} = round(holt_ct:extended(deploy, first_step_of_a_deploy), Killed),
     call(New, fun() -> [2 = holt_entity:call(?E, Id, {add, n}, ?RETRY) || Id <- Ids] end).
 
 late_joiner_does_not_take_its_empty_map_for_the_state(_Config) ->
@@ -301,17 +301,10 @@ inject(lost_replies, #{nodes := Nodes} = World) ->
     progress(Nodes, 5 * step(World)),
     [ok = call(Node, holt_ct_postgres, fault, [none]) || Node <- Nodes],
     {World, []};
-inject(deploy, #{nodes := Olds, ids := Ids, cluster := Cluster} = World) ->
-    Replace = fun(Old, {Nodes, Counts}) ->
-        New = holt_test:add_node(Cluster),
-        ready([New | Nodes]),
-        ok = call(New, ?MODULE, start_clients, [Ids]),
-        Stopped = stop_clients(Old),
-        ok = holt_test:shutdown(Old),
-        {[New | Nodes -- [Old]], Stopped ++ Counts}
-    end,
-    {News, Counts} = lists:foldl(Replace, {Olds, []}, Olds),
-    {World#{nodes := News}, Counts};
+inject(deploy, #{nodes := Nodes} = World) ->
+    replace(Nodes, World);
+inject(first_step_of_a_deploy, #{nodes := [First | _]} = World) ->
+    replace([First], World);
 inject(full_restart, #{nodes := [A | _] = Nodes, ids := Ids} = World) ->
     Counts = lists:append([stop_clients(Node) || Node <- Nodes]),
     ok = call(A, holt_entity, call, [?E, Ids, {alarm, 1000}, ?RETRY]),
@@ -327,6 +320,18 @@ inject(full_restart, #{nodes := [A | _] = Nodes, ids := Ids} = World) ->
     wait_until(HasFired, ?WAIT_MS),
     ?assertEqual(#{alarm => 1}, call(A, holt_entity, call, [?E, Ids, get, ?RETRY])),
     {World, Counts}.
+
+replace(Olds, #{nodes := Before, ids := Ids, cluster := Cluster} = World) ->
+    Replace = fun(Old, {Nodes, Counts}) ->
+        New = holt_test:add_node(Cluster),
+        ready([New | Nodes]),
+        ok = call(New, ?MODULE, start_clients, [Ids]),
+        Stopped = stop_clients(Old),
+        ok = holt_test:shutdown(Old),
+        {[New | Nodes -- [Old]], Stopped ++ Counts}
+    end,
+    {After, Counts} = lists:foldl(Replace, {Before, []}, Olds),
+    {World#{nodes := After}, Counts}.
 
 heal(Nodes) ->
     ok = holt_test:heal(),

@@ -19,14 +19,11 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 all() ->
-    [
-        failing_alarms_run_again_when_their_node_stops,
-        failing_alarms_run_again_when_their_node_is_killed,
-        slow_join_starts_no_entity_out_of_line,
-        activation_waits_for_the_writes_of_a_lost_node,
-        node_that_cannot_catch_up_leaves_its_entities_to_the_others
-    ] ++
+    [slow_join_starts_no_entity_out_of_line, activation_waits_for_the_writes_of_a_lost_node] ++
         holt_ct:extended([
+            failing_alarms_run_again_when_their_node_stops,
+            failing_alarms_run_again_when_their_node_is_killed,
+            node_that_cannot_catch_up_leaves_its_entities_to_the_others,
             entity_is_a_process_and_a_name,
             first_call_loads_no_code_of_entities,
             call_to_a_new_peer_keeps_its_deadline_chain_and_metadata,

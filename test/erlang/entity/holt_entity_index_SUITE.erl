@@ -16,32 +16,32 @@ suite() ->
 
 all() ->
     [
-        old_table_fails_only_the_index,
         types_share_a_statement_with_fields,
         columns_are_readable_in_sql,
         unchanged_fields_write_no_index_entry,
         page_is_one_scan_of_the_index,
-        index_changes_only_the_cost_of_a_page,
-        page_reads_few_rows_of_each_value,
         long_list_with_another_test_is_one_constant,
-        too_many_matches_are_not_sorted,
-        other_indexes_make_no_page_wrong_or_slow,
         fold_reads_each_row_once,
-        count_judges_each_row_once,
         blank_row_has_no_fields,
-        blank_rows_are_left_out,
         unusable_states_are_left_out_and_reported,
         reindex_fills_and_repairs_the_fields,
         reindex_runs_the_callbacks_apart,
         reindex_yields_to_saves_and_deletes,
         refused_row_harms_no_other
-        | holt_ct:extended([
+    ] ++
+        holt_ct:extended([
+            old_table_fails_only_the_index,
+            index_changes_only_the_cost_of_a_page,
+            page_reads_few_rows_of_each_value,
+            too_many_matches_are_not_sorted,
+            other_indexes_make_no_page_wrong_or_slow,
+            count_judges_each_row_once,
+            blank_rows_are_left_out,
             upgrade_rewrites_nothing,
             longest_fields_fit_into_an_index,
             order_ignores_the_collation,
             reindex_reports_a_locked_row
-        ])
-    ].
+        ]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(holt_ct_writer:db(Config)).

@@ -23,42 +23,44 @@ suite() ->
 
 all() ->
     [
-        caller_sees_an_activation_and_a_stop_at_once,
         names_list_the_active_entities,
         supervisor_lists_the_active_entities,
         explain_describes_an_active_entity,
-        explain_shows_whether_a_majority_has_the_name,
         terminate_child_passivates,
         active_entity_is_not_deleted_or_restarted,
         unregister_name_with_stop_passivates,
         unregister_name_leaves_the_process_running,
         requests_by_name_reach_only_an_active_entity,
         move_keeps_the_state,
-        rebalance_brings_entities_to_their_hash_member,
         drain_passivates_and_the_last_member_keeps_its_entities,
-        weight_zero_passivates_until_the_weight_is_positive,
-        attributes_read_back_unchanged,
-        member_leaves_and_joins,
-        overview_and_metrics_count_per_node,
         nodes_with_entities_are_ready,
         max_active_holds_per_node,
-        local_distribution_uses_the_node_of_the_caller,
-        random_distribution_ignores_the_id,
-        custom_distribution_sees_the_id_and_the_labels,
-        active_redistribution_follows_a_join,
         entity_is_in_its_groups_until_it_is_passivated,
         running_handler_replies_when_the_type_stops,
         terminate_tells_a_move_from_a_stop,
-        rebalance_is_a_move,
         loser_of_a_netsplit_exits_as_in_a_move,
         entity_does_not_descend_from_its_first_caller,
         type_recovers_when_its_instance_is_killed,
         entities_do_not_outlive_their_names,
-        holt_application_stops_and_starts,
         static_quorum_stops_a_minority,
-        uniform_quorum_stops_a_minority,
         hung_handler_is_killed_when_the_type_stops
-    ].
+    ] ++
+        holt_ct:extended([
+            caller_sees_an_activation_and_a_stop_at_once,
+            explain_shows_whether_a_majority_has_the_name,
+            rebalance_brings_entities_to_their_hash_member,
+            weight_zero_passivates_until_the_weight_is_positive,
+            attributes_read_back_unchanged,
+            member_leaves_and_joins,
+            overview_and_metrics_count_per_node,
+            local_distribution_uses_the_node_of_the_caller,
+            random_distribution_ignores_the_id,
+            custom_distribution_sees_the_id_and_the_labels,
+            active_redistribution_follows_a_join,
+            rebalance_is_a_move,
+            holt_application_stops_and_starts,
+            uniform_quorum_stops_a_minority
+        ]).
 
 init_per_suite(Config) ->
     [{hung, hang(cluster(2))}, {cluster, cluster(3)} | Config].

@@ -15,16 +15,14 @@ suite() ->
 
 all() ->
     [
-        {group, map},
         {group, sqlite},
         {group, postgres},
-        {group, wrapped},
-        {group, sandbox},
         tests_see_only_their_own_rows,
         cursors_are_safe_in_a_url,
         index_needs_its_callbacks,
         bad_arguments_are_explained
-    ].
+    ] ++
+        holt_ct:extended([{group, map}, {group, wrapped}, {group, sandbox}]).
 
 groups() ->
     Cases = [

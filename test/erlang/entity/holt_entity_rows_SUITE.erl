@@ -16,18 +16,20 @@ suite() ->
 
 all() ->
     [
-        {group, map},
         {group, postgres},
-        rows_from_before_the_option_expire,
         longer_expiry_keeps_a_state,
-        expiry_rarely_changes_the_indexed_time,
-        early_wake_stores_the_exact_expiry,
-        damaged_row_is_listed_and_deleted,
-        list_reads_few_rows_that_expire_soon,
         list_needs_the_callbacks_of_the_store,
         bad_arguments_are_explained
-        | holt_ct:extended([{group, sqlite}])
-    ].
+    ] ++
+        holt_ct:extended([
+            {group, map},
+            rows_from_before_the_option_expire,
+            expiry_rarely_changes_the_indexed_time,
+            early_wake_stores_the_exact_expiry,
+            damaged_row_is_listed_and_deleted,
+            list_reads_few_rows_that_expire_soon,
+            {group, sqlite}
+        ]).
 
 groups() ->
     Cases = [

@@ -22,4 +22,4 @@ a_seed_replays(_Config) ->
     ?assertEqual({20, Results}, {length(lists:usort(Results)), Play()}).
 
 runs() ->
-    list_to_integer(os:getenv("RUNS", holt_ct:extended("3000", "1000"))).
+    list_to_integer(os:getenv("RUNS", holt_ct:extended("3000", "400"))).

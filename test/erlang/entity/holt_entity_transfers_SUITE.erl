@@ -37,7 +37,7 @@ init_per_testcase(_Case, Config) ->
 
 each_transfer_arrives_once(Config) ->
     rand:seed(exsss, list_to_integer(os:getenv("SEED", "1"))),
-    Faults = holt_ct:extended([kill, freeze, deploy], [kill, freeze]),
+    Faults = holt_ct:extended([kill, freeze, deploy], [kill]),
     Transfers = rounds(Faults, postgres_cluster(stored, Config)),
     io:format(user, "~b transfers arrived once and in order~n", [Transfers]).
 

@@ -23,28 +23,19 @@ suite() ->
 
 all() ->
     [
-        herd_shares_few_statements,
         waiting_calls_share_a_save,
         reply_waits_for_its_save_and_for_no_handler,
         plain_messages_follow_the_save,
         failed_save_takes_only_its_own_calls_with_it,
         call_after_a_failure_reaches_a_new_activation,
         full_queue_refuses_changes_and_answers_reads,
-        full_queue_refuses_loads,
         excess_of_a_herd_is_refused,
         full_mailbox_refuses_calls,
-        backlog_beyond_the_timeout_is_refused,
-        short_backlog_of_slow_calls_is_refused,
-        small_rows_pass_large_ones,
         waiting_casts_share_a_save,
-        casts_are_applied_once_around_failures,
-        calls_pass_a_herd_of_casts,
         save_that_did_not_happen_is_repeated,
         doubt_outlasts_a_later_refusal,
         repeated_first_save_revives_no_deleted_state,
-        placeholder_of_a_failed_save_is_removed,
         stop_ends_the_repeats_of_a_load,
-        serializable_database_fails_no_call,
         locked_and_bad_rows_hold_no_others,
         lease_does_not_wait_for_entities,
         stop_does_not_wait_for_queued_loads,
@@ -54,12 +45,23 @@ all() ->
         deleted_entity_stays_deleted,
         alarm_fires_past_a_stale_copy,
         failing_alarm_backs_off,
-        new_alarm_passes_a_backlog,
-        blocked_alarms_hold_no_others,
         tokens_grow_after_an_import,
         save_advances_a_sequence_that_is_behind,
         errors_of_drivers_are_classified
-    ].
+    ] ++
+        holt_ct:extended([
+            herd_shares_few_statements,
+            full_queue_refuses_loads,
+            backlog_beyond_the_timeout_is_refused,
+            short_backlog_of_slow_calls_is_refused,
+            small_rows_pass_large_ones,
+            casts_are_applied_once_around_failures,
+            calls_pass_a_herd_of_casts,
+            placeholder_of_a_failed_save_is_removed,
+            serializable_database_fails_no_call,
+            new_alarm_passes_a_backlog,
+            blocked_alarms_hold_no_others
+        ]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(db(Config)).

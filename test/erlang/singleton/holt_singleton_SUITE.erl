@@ -17,8 +17,9 @@ suite() ->
     [{timetrap, {minutes, 5}}].
 
 all() ->
-    [lease_fences_through_faults, sigterm_hands_the_lease_over_at_once] ++
+    [lease_fences_through_faults] ++
         holt_ct:extended([
+            sigterm_hands_the_lease_over_at_once,
             sigterm_hands_a_lease_in_sqlite_over,
             without_a_store_it_converges,
             wrong_use_names_the_option

@@ -23,8 +23,9 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 all() ->
-    [bank_moves_under_load, moved_file_is_refused_until_reopened] ++
+    [moved_file_is_refused_until_reopened] ++
         holt_ct:extended([
+            bank_moves_under_load,
             caller_dies_at_each_step,
             reopen_is_refused_beside_the_new_store,
             refusals_and_foreign_writes,

@@ -17,19 +17,17 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 all() ->
-    [
-        empty_database_is_refused,
-        empty_map_gives_way,
-        map_serves_again_after_a_canary
-        | holt_ct:extended([
+    [empty_database_is_refused] ++
+        holt_ct:extended([
+            empty_map_gives_way,
+            map_serves_again_after_a_canary,
             database_beside_0_7,
             database_with_rows_beats_the_maps,
             database_that_is_down_does_not_stall_the_map,
             map_beside_0_7,
             unchecked_nodes_are_admitted,
             another_file_is_refused_with_its_fix
-        ])
-    ].
+        ]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 

@@ -24,18 +24,14 @@ all() ->
     [
         format_1_opens,
         bad_files_stay_as_they_are,
-        damage_in_a_large_file_ends_all_writes,
         missing_directory_is_awaited,
         last_user_closes_the_file,
         moved_file_takes_no_write,
-        file_that_is_mounted_alone_is_refused,
         deleted_log_takes_no_write,
         write_that_loses_its_log_is_not_acknowledged,
-        node_without_its_log_leaves_the_next_one_alone,
         replaced_file_gets_no_old_log,
         log_that_cannot_be_moved_in_is_set_aside,
         dump_opens,
-        foreign_lock_is_an_outage,
         work_of_a_killed_caller_never_begins,
         mark_closes_one_kind,
         polling_lease_stays_with_its_cluster,
@@ -44,11 +40,18 @@ all() ->
         pages_use_an_index,
         backup_is_a_snapshot,
         wrong_use_is_explained,
-        two_os_processes_lose_nothing_in_a_kill,
-        migration_sees_another_os_process,
-        full_disk_is_an_outage
-        | holt_ct:extended([node_with_another_file_is_refused, missing_driver_is_named])
-    ].
+        two_os_processes_lose_nothing_in_a_kill
+    ] ++
+        holt_ct:extended([
+            damage_in_a_large_file_ends_all_writes,
+            file_that_is_mounted_alone_is_refused,
+            node_without_its_log_leaves_the_next_one_alone,
+            foreign_lock_is_an_outage,
+            migration_sees_another_os_process,
+            full_disk_is_an_outage,
+            node_with_another_file_is_refused,
+            missing_driver_is_named
+        ]).
 
 init_per_testcase(_Case, Config) -> holt_ct_local:set_up(Config).
 end_per_testcase(_Case, _Config) -> holt_ct_local:tear_down().

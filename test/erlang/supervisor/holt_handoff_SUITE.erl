@@ -13,14 +13,11 @@ suite() ->
     [{timetrap, {minutes, 5}}].
 
 all() ->
-    [
-        no_call_is_lost_in_many_moves,
-        failed_move_leaves_the_process_running,
-        uncooperative_processes_move,
-        deploy_keeps_state_and_groups,
-        processes_under_a_local_supervisor_survive_sigterm
-    ] ++
+    [no_call_is_lost_in_many_moves, deploy_keeps_state_and_groups] ++
         holt_ct:extended([
+            failed_move_leaves_the_process_running,
+            uncooperative_processes_move,
+            processes_under_a_local_supervisor_survive_sigterm,
             each_vocabulary_carries_the_state,
             local_supervisor_may_start_slowly_and_by_via_name,
             state_outlives_a_target_that_cannot_start,

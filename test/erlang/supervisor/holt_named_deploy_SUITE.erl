@@ -15,8 +15,9 @@
 -define(WRITES, 3000).
 
 all() ->
-    [rolling_deploy, shutdown_flushes_the_map] ++
+    [rolling_deploy] ++
         holt_ct:extended([
+            shutdown_flushes_the_map,
             rolling_kill_keeps_the_quorum,
             saved_state_follows_a_move,
             last_node_beside_holtd_stops,

@@ -56,8 +56,8 @@ groups() ->
         ]},
         %% Nodes of their own, which do not outlive it.
         {own, [], [
-            node_is_killed_and_its_children_run_elsewhere,
-            first_in_line_has_all_at_once
+            node_is_killed_and_its_children_run_elsewhere
+            | holt_ct:extended([first_in_line_has_all_at_once])
         ]}
     ].
 
