@@ -415,9 +415,13 @@ $(NATIVE)/clang/%.o: %.c Makefile maintainers.mk
 	  $(CFLAGS) -MMD -MP -MF $(@:.o=.d) -MT $@ $<
 	@touch $@
 
+# Dialyzer's short-lived processes have large heaps. These flags save a sixth of its CPU time.
+CHECK_ERL_FLAGS := +sbwt none +sbwtdcpu none +sbwtdio none +hms 100000 +MMmcs 30 \
+                   +MHsmbcs 32768 +MHlmbcs 65536 +MHsbct 65536
+
 .PHONY: check-beam
 check-beam: native
-	$(Q)$(CLEAN_ENV) $(REBAR3) as check do compile, xref, dialyzer
+	$(Q)$(CLEAN_ENV) ERL_FLAGS='$(CHECK_ERL_FLAGS)' $(REBAR3) as check do compile, xref, dialyzer
 	@if [ -n "$(and $(ELIXIRC),$(ELIXIR_SRC))" ]; then \
 	  rm -rf _build/check/elixir && mkdir -p _build/check/elixir && \
 	  elixirc --warnings-as-errors -pa _build/check/lib/holt/ebin \

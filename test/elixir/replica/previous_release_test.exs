@@ -17,13 +17,13 @@ defmodule Holt.PreviousReleaseTest do
   @moduletag skip: :holt_ct_release.missing(@release)
 
   test "nothing is lost under requests, forward and back" do
-    deploy_and_roll_back([], fn _nodes, _instances -> [] end)
+    deploy_and_roll_back(2, [], fn _nodes, _instances -> [] end)
   end
 
   @tag :extended
-  test "nothing is lost under requests beside a holtd, forward and back" do
+  test "nothing is lost under requests on three nodes beside a holtd, forward and back" do
     cookie = Base.encode16(:crypto.strong_rand_bytes(12))
-    deploy_and_roll_back([cookie: String.to_atom(cookie)], &[start_daemon(&1, &2, cookie)])
+    deploy_and_roll_back(3, [cookie: String.to_atom(cookie)], &[start_daemon(&1, &2, cookie)])
   end
 
   # It has to find the new nodes by itself.
@@ -46,17 +46,17 @@ defmodule Holt.PreviousReleaseTest do
     end
   end
 
-  defp deploy_and_roll_back(options, start_daemons) do
+  defp deploy_and_roll_back(size, options, start_daemons) do
     {children, instances} = Enum.unzip(tree())
     {children, instances} = {children ++ [Lab.Deploy.singleton(1)], [:holt_default | instances]}
-    cluster = Lab.cluster(3, [children: children, args: @old] ++ options)
+    cluster = Lab.cluster(size, [children: children, args: @old] ++ options)
     [front | _] = nodes = Lab.ready(cluster.nodes, instances)
     daemons = start_daemons.(nodes, instances)
     for node <- nodes, do: assert_release(node, @old)
     targets = for {kind, count} <- @called, key <- 1..count, do: {kind, key}
     workers = populate(front, targets)
 
-    steps = Enum.with_index([[], [], [], @old, @old, @old], 1)
+    steps = Enum.with_index(List.duplicate([], size) ++ List.duplicate(@old, size), 1)
 
     Enum.reduce(steps, {nodes, []}, fn {args, step}, {[oldest, caller | rest] = nodes, earlier} ->
       client = Lab.client(caller, targets, {Lab.Deploy, :add, []})
@@ -64,7 +64,7 @@ defmodule Holt.PreviousReleaseTest do
       assert_release(new, args)
       await_members(nodes ++ [new], daemons, instances)
       Lab.ready(nodes ++ [new], instances)
-      Lab.await(fn -> Test.call(new, :holt_cluster, :is_ready, [[members: 4]]) end)
+      Lab.await(fn -> Test.call(new, :holt_cluster, :is_ready, [[members: size + 1]]) end)
 
       book = Lab.book(caller)
       Lab.record_logs(oldest, book)

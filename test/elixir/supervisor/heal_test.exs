@@ -19,6 +19,8 @@ defmodule Holt.HealTest do
   setup_all do: Kinds.database()
 
   for rule <- [:keep_newest, :keep_oldest] do
+    if rule == :keep_oldest, do: @tag(:extended)
+
     test "the majority's copies answer under #{rule}", %{db: db} do
       %{nodes: [a, b, c], daemons: [daemon]} = cluster = cluster(3, db, unquote(rule), holtd: 1)
       originals = Lab.alive([a])
