@@ -14,7 +14,7 @@
 -module(holt_lanes).
 
 -export([new/0, add/4, admit/3, done/4, drop/2, left/2, wake/1, hint/3, weigh/3]).
--export([set_aside/2, expedite/2, has_queue/3, has_pending/2]).
+-export([set_aside/2, expedite/2, excuse/3, has_queue/3, has_pending/2]).
 -export([tick/3, due/1, overdue/2, suspects/2, find/2, is_busy/2, counts/1, sizes/1]).
 
 -export_type([lanes/0, kind/0, key/0, lane/0, job/0, outcome/0, condition/0]).
@@ -23,6 +23,9 @@
 -define(OVERDUE_MS, 30000).
 %% The longest delay of a job that was added again while it was active.
 -define(AGAIN_MS, 50).
+
+%% So many waits of a lane are looked at.  It lacks CPU time if one in eight of them does.
+-define(SAMPLE, 64).
 
 -type kind() :: start | offer | move | conflict | merge.
 -type key() :: {kind(), Id :: term()}.
@@ -299,6 +302,34 @@ weigh(Id, Bytes, #lanes{active = Active} = All) ->
         #{} ->
             All
     end.
+
+%% @doc To be called before {@link admit/3}.  Keeps the waits of a lane from being set aside if they
+%% only lack CPU time.  `LacksCpu' returns whether that is so for a job.
+%%
+%% The length of the run queue would not do.  Other work fills it too, and slow stops must
+%% still overlap then.
+-spec excuse(Now :: integer(), LacksCpu :: fun((key()) -> boolean()), lanes()) -> lanes().
+excuse(Now, LacksCpu, #lanes{lanes = Lanes, active = Active} = All) ->
+    Excuse = fun
+        (Name, #lane{due = Due, pace = Pace} = Lane) when Due =< Now ->
+            Sample = lists:sublist(current_waits(Name, Pace, Active), ?SAMPLE),
+            case 8 * length(lists:filter(LacksCpu, Sample)) > length(Sample) of
+                true -> Lane#lane{pace = holt_pace:restart_beat(Now, Pace)};
+                false -> Lane
+            end;
+        (_Name, Lane) ->
+            Lane
+    end,
+    All#lanes{lanes = maps:map(Excuse, Lanes)}.
+
+-spec current_waits(lane(), holt_pace:pace(), #{key() => #active{}}) -> [key()].
+current_waits(Name, Pace, Active) ->
+    [
+        Key
+     || {Key, #active{job = {Of, _, _}, slot = Slot}} <- maps:to_list(Active),
+        Of =:= Name,
+        holt_pace:is_current_wait(Slot, Pace)
+    ].
 
 %% @doc To be called once a second.  Makes room beside starts that are slow or hang, and forgets
 %% idle lanes.  `IsInCall' returns whether the start of a child waits for a server.

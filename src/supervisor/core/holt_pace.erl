@@ -14,13 +14,14 @@
 %% bounds them: as many in one period as the lane can start in that time.
 %%
 %% A wait also makes no progress if its node lacks CPU time, and more waits would then only keep
-%% more callers at closed gates.  So many waits get longer to show progress than few, and moves that
-%% nothing forces follow one window at a time.
+%% more callers at closed gates.  So a beat does not count while the waits queue for the CPU, many
+%% waits get longer to show progress than few, and moves that nothing forces follow one window at a
+%% time.
 -module(holt_pace).
 
 -export([new/1, set_style/2, hint/2, weigh/2]).
 -export([has_room/2, take/3, free/4, beat/3, due/2, tick/2, set_aside/2, is_overtaken/2]).
--export([is_suspect/2]).
+-export([is_suspect/2, is_current_wait/2, restart_beat/2]).
 
 -export_type([pace/0, class/0, style/0, hint/0, slot/0, result/0]).
 
@@ -35,7 +36,7 @@
 %% The bytes of the states on their way to one lane.
 -define(WINDOW_BYTES, 33554432).
 %% The window of a lane that starts nothing, and the most waits that any lane sets aside.
--define(FIXED, 1024).
+-define(FIXED, 256).
 -define(ASIDE_MAX, 32768).
 %% The interval at which the progress of waits is judged, and the period of the credit.
 -define(BEAT_MS, 100).
@@ -268,6 +269,16 @@ beat(_Class, Now, #pace{waits = Waits, aside = Aside, charged = Charged} = Pace)
         charged = Charged + Waits,
         period_ms = PeriodMs
     }.
+
+%% @doc Returns whether this is one of the waits that the next beat judges.
+-spec is_current_wait(slot(), pace()) -> boolean().
+is_current_wait(Slot, #pace{generation = Generation}) ->
+    Slot =:= {wait, Generation}.
+
+%% @doc Gives the waits another beat, because they have lacked CPU time in this one.
+-spec restart_beat(Now :: integer(), pace()) -> pace().
+restart_beat(Now, Pace) ->
+    Pace#pace{beat_ms = Now, ended = 0}.
 
 %% @doc Returns when time alone may make room for a wait of this class.
 -spec due(urgent | relaxed, pace()) -> integer() | infinity.

@@ -26,6 +26,9 @@
     {Source :: holt_nif:member(), Keeper :: pid(), reference()}
 }.
 
+%% With more messages in its mailbox, the scheduler itself is short of CPU time.
+-define(UNREAD_MAX, 16).
+
 -record(jobs, {
     name :: atom(),
     lanes = holt_lanes:new() :: holt_lanes:lanes(),
@@ -237,8 +240,21 @@ may_admit(_Message, _Jobs) ->
 
 %% @doc Admits all jobs that have room, unless their kind of lane is paused.
 -spec admit(mode(), IsPaused :: fun((Lane :: atom()) -> boolean()), jobs()) -> jobs().
-admit(Mode, IsPaused, Jobs) ->
-    admit(Mode, IsPaused, holt_deadline:now_ms(), Jobs).
+admit(Mode, IsPaused, #jobs{lanes = Lanes} = Jobs) ->
+    Now = holt_deadline:now_ms(),
+    Excused = holt_lanes:excuse(Now, fun(Key) -> lacks_cpu(Key, Jobs) end, Lanes),
+    admit(Mode, IsPaused, Now, Jobs#jobs{lanes = Excused}).
+
+%% The message about a job's end may be waiting for this process.
+-spec lacks_cpu(holt_lanes:key(), jobs()) -> boolean().
+lacks_cpu({_Kind, Id} = Key, #jobs{name = Name, owners = Owners}) ->
+    {message_queue_len, Unread} = process_info(self(), message_queue_len),
+    Pids = [Owner || #{Key := {Owner, _}} <- [Owners]] ++ holt_keepers:process(Name, Id),
+    Unread > ?UNREAD_MAX orelse lists:any(fun is_runnable/1, Pids).
+
+-spec is_runnable(pid()) -> boolean().
+is_runnable(Pid) ->
+    node(Pid) =:= node() andalso process_info(Pid, status) =:= {status, runnable}.
 
 %% The time stands still meanwhile.  Beginning many jobs can outlast a beat of holt_pace, and they
 %% would count as slow only because the messages about their ends have not been read.

@@ -18,6 +18,12 @@ slow_stops_run_side_by_side_test() ->
     Hinted = holt_lanes:hint(?STARTS, {parallel, 1}, add(offer, urgent, 8000, holt_lanes:new())),
     ?assertEqual(8000, admitted_until(1000, unknown, Hinted)).
 
+moves_that_wait_for_the_cpu_stay_in_one_window_test() ->
+    ?assertEqual(256, moves_until(10000, fun({move, Id}) -> Id rem 4 =:= 0 end)).
+
+slow_moves_overlap_beside_a_few_busy_ones_test() ->
+    ?assertEqual(8000, moves_until(1500, fun({move, Id}) -> Id rem 100 =:= 0 end)).
+
 moves_that_nothing_forces_follow_one_window_at_a_time_test() ->
     Hinted = holt_lanes:hint(?STARTS, {parallel, 1}, add(offer, relaxed, 8000, holt_lanes:new())),
     ?assertEqual(320, admitted_until(1000, parallel, Hinted)).
@@ -57,6 +63,16 @@ slot_does_not_expire_test() ->
 add(Kind, Class, Count, Lanes) ->
     Add = fun(Id, Acc) -> holt_lanes:add({Kind, Id}, {?STARTS, Class, Id}, now, Acc) end,
     lists:foldl(Add, Lanes, lists:seq(1, Count)).
+
+%% Counts the moves that are admitted up to this time if none of them ends.
+moves_until(Last, LacksCpu) ->
+    Add = fun(Id, Acc) -> holt_lanes:add({move, Id}, {{move, none}, urgent, Id}, now, Acc) end,
+    Step = fun(Now, Lanes) ->
+        {Admitted, Next} = admit(Now, parallel, holt_lanes:excuse(Now, LacksCpu, Lanes)),
+        {length(Admitted), Next}
+    end,
+    Queued = lists:foldl(Add, holt_lanes:new(), lists:seq(1, 8000)),
+    lists:sum(element(1, lists:mapfoldl(Step, Queued, lists:seq(0, Last, 10)))).
 
 admit(Now, Condition, Lanes) ->
     holt_lanes:admit(Now, fun(_Lane) -> Condition end, Lanes).
