@@ -85,8 +85,8 @@ restart(#{outcome := Server} = Config) ->
 
 %% Hands the outcomes of the peers to the local server.
 -spec catch_up(holt_singleton_sup:config()) -> ok.
-catch_up(#{outcome := Server, name := Name}) ->
-    Peers = holt_elsewhere:candidates(Name),
+catch_up(#{outcome := Server} = Config) ->
+    Peers = holt_singleton_mode:peers(Config),
     Answers = holt_elsewhere:ask(Peers, gen_server, call, [Server, outcome]),
     lists:foreach(fun({_, Outcome}) -> gen_server:cast(Server, {merge, Outcome}) end, Answers).
 
@@ -125,7 +125,8 @@ handle_cast({ended, _Keeper}, #data{last = {exited, Reason}} = Data) ->
 handle_cast({ended, Keeper}, #data{config = Config, outcome = {_, none}} = Data) ->
     _ = spawn_link(fun() -> ask_other_members(Keeper, Config) end),
     {noreply, Data};
-handle_cast({hello, Node}, Data) ->
+handle_cast({hello, Node}, #data{config = Config} = Data) ->
+    ok = holt_singleton_mode:meet(Config, Node),
     ok = announce([Node], Data),
     {noreply, Data};
 handle_cast({merge, Outcome}, Data) ->
@@ -191,8 +192,8 @@ text(Term) ->
 %% Replication
 
 -spec merge_from(Node :: term(), Outcome :: term(), #data{}) -> #data{}.
-merge_from(Node, Outcome, #data{config = #{name := Name}} = Data) ->
-    case lists:member(Node, holt_elsewhere:candidates(Name)) of
+merge_from(Node, Outcome, #data{config = Config} = Data) ->
+    case lists:member(Node, holt_singleton_mode:peers(Config)) of
         true -> merge(Outcome, Data);
         false -> Data
     end.
@@ -242,8 +243,13 @@ notify_lease(_Outcome, _Config) ->
 %% learns of it after a netsplit may not have the child's record yet, and would start a second copy.
 -spec start_child(holt_singleton_sup:config()) -> ok.
 start_child(#{store := none} = Config) ->
-    _ = spawn_link(fun() -> keep_starting(Config) end),
-    ok;
+    case holt_singleton_mode:is_yielding(Config) of
+        true ->
+            ok;
+        false ->
+            _ = spawn_link(fun() -> keep_starting(Config) end),
+            ok
+    end;
 start_child(_Leased) ->
     ok.
 

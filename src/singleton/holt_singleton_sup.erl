@@ -3,7 +3,8 @@
 %% @doc The options and the supervision tree of a singleton.
 %%
 %% Without a store, the singleton is the static child of a {@link holt_supervisor} of its own.  With
-%% one, {@link holt_singleton_lease} runs it, and a registry makes its pid known.
+%% one, {@link holt_singleton_lease} runs it, and a registry makes its pid known.  Neither starts
+%% while {@link holt_singleton_mode} yields to nodes that run the other.
 -module(holt_singleton_sup).
 
 -behaviour(supervisor).
@@ -20,6 +21,10 @@
     %% The supervisor or registry, and its options.
     name := atom(),
     options := map(),
+    members := holt_members:members(),
+    %% The instance of the other mode, and the name of the process of holt_singleton_mode.
+    other_name := atom(),
+    mode := atom(),
     store := holt_entity_store:store() | none,
     store_check := boolean(),
     lease_ms := pos_integer(),
@@ -57,6 +62,7 @@ parse(Given) ->
             key => Key,
             child => Child,
             lease => holt_atom:derive("holt.", Base, ".lease.holder"),
+            mode => holt_atom:derive("holt.", Base, ".singleton.mode"),
             outcome => holt_atom:derive("holt.", Base, ".singleton.outcome")
         },
         {ok, maps:merge(Config, mode(maps:remove(child, Options), Base, Config))}
@@ -85,11 +91,12 @@ mode(#{store := Store} = Options, Base, Config) ->
     _ = ok(holt_validator:check(lease_ms, Ms, ?OF_LEASES)),
     Name = holt_atom:derive("", Base, ".lease"),
     Registry = (maps:with(?OF_MEMBERS, Options))#{name => Name, keys => duplicate},
-    _ = ok(holt_options:parse(Registry)),
+    Parsed = ok(holt_options:parse(Registry)),
     Context = #{use => lease, name => Name, kind => <<"$singleton">>, timeout => Ms div 3},
     Opened = ok(holt_entity_store:open(Store, Context)),
     OfLease = #{lease_ms => Ms, poll_ms => PollMs, store_check => Check},
-    OfLease#{name => Name, options => Registry, store => Opened};
+    Other = holt_atom:derive("", Base, ".singleton"),
+    maps:merge(OfLease#{options => Registry, store => Opened}, instances(Parsed, Other));
 mode(#{store_check := _}, _Base, _Config) ->
     refuse({bad_option, store, undefined, "given with store_check"});
 mode(Options, _Base, _Config) when is_map_key(lease_ms, Options); is_map_key(poll_ms, Options) ->
@@ -102,8 +109,14 @@ mode(Options, Base, #{id := Id, child := Child}) ->
     Spec = maps:merge(Standard, holt_extra_keys:read(Child)),
     Static = Spec#{id => Id, start := {?MODULE, start_child, [Id]}},
     Supervisor = holt_node_filter:with_default_deny(Options#{name => Name, children => [Static]}),
-    _ = ok(holt_child_options:parse(Supervisor)),
-    #{name => Name, options => Supervisor, store => none}.
+    Parsed = ok(holt_child_options:parse(Supervisor)),
+    Other = holt_atom:derive("", Base, ".lease"),
+    maps:merge(#{options => Supervisor, store => none}, instances(Parsed, Other)).
+
+-spec instances(holt_options:config(), Other :: atom()) -> map().
+instances(#{name := Name, members := Listed, node_filter := Filter}, Other) ->
+    Members = holt_members:with_filter(Filter, holt_members:new({Name, node()}, Listed)),
+    #{name => Name, other_name => Other, members => Members}.
 
 -spec ok({ok, Result} | {error, holt_error:cause()}) -> Result.
 ok({ok, Result}) -> Result;
@@ -147,25 +160,36 @@ topics(Id) ->
 
 %% @private
 -spec init(config()) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
-init(#{id := Id, store := Store, options := Options, outcome := Outcome} = Config) ->
-    ok = holt_singleton_sweeper:watch(Id, map_get(name, Config)),
-    ok = holt_child_instances:set_aside([map_get(name, Config)]),
+init(#{id := Id, name := Name} = Config) ->
+    ok = holt_singleton_sweeper:watch(Id, Name),
+    ok = holt_child_instances:set_aside([Name]),
     ok = persistent_term:put({?MODULE, Id}, Config),
-    Spec = fun(M, Arg) -> #{id => M, start => {M, start_link, [Arg]}, type => supervisor} end,
-    Children =
-        case {Store, holt_options:is_hosting()} of
-            {none, _} ->
-                Start = {holt_supervisor, start_for_singleton, [Options, Outcome]},
-                [#{id => holt_supervisor, start => Start, type => supervisor}];
-            {_, false} ->
-                [Spec(holt_registry, Options)];
-            {_, true} ->
-                holt_entity_store:child_specs(Store) ++
-                    [Spec(holt_registry, Options), Spec(holt_singleton_lease, Config)]
-        end,
-    First = #{id => outcome, start => {holt_singleton_outcome, start_link, [Config]}},
+    {OfStore, Parts} = parts(Config),
+    Ids = [Part || #{id := Part} <- Parts],
+    First = [
+        #{id => outcome, start => {holt_singleton_outcome, start_link, [Config]}},
+        #{id => mode, start => {holt_singleton_mode, start_link, [Config, Ids]}}
+    ],
     Last = #{id => greet, start => {holt_singleton_outcome, greet, [Config]}, restart => transient},
-    {ok, {#{strategy => rest_for_one, intensity => 5, period => 10}, [First | Children] ++ [Last]}}.
+    Flags = #{strategy => rest_for_one, intensity => 5, period => 10},
+    {ok, {Flags, First ++ OfStore ++ Parts ++ [Last]}}.
+
+%% Returns the store's processes, and those that do not run while this node yields.
+-spec parts(config()) -> {Specs, Specs} when Specs :: [supervisor:child_spec()].
+parts(#{store := none, options := Options, outcome := Outcome} = Config) ->
+    {[], [part({holt_supervisor, start_for_singleton, [Options, Outcome]}, Config)]};
+parts(#{store := Store, options := Options} = Config) ->
+    Registry = part({holt_registry, start_link, [Options]}, Config),
+    Lease = part({holt_singleton_lease, start_link, [Config]}, Config),
+    case holt_options:is_hosting() of
+        true -> {holt_entity_store:child_specs(Store), [Registry, Lease]};
+        false -> {[], [Registry]}
+    end.
+
+-spec part({module(), atom(), [term()]}, config()) -> supervisor:child_spec().
+part({Module, _, _} = Start, Config) ->
+    Guarded = {holt_singleton_mode, start_part, [Config, Start]},
+    #{id => Module, start => Guarded, type => supervisor, modules => [Module]}.
 
 %% @private
 %% The start function in the record of a singleton without a store.

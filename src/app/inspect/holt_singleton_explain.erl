@@ -19,10 +19,12 @@ is_singleton(Id) ->
 
 -spec explain(Id :: term()) -> result().
 explain(Id) ->
-    case holt_singleton_sup:find(Id) of
-        none -> {invalid, no_instance};
-        #{store := none, name := Sup} = Config -> with_finish(supervised(Sup, Id), Config);
-        #{name := Registry} = Config -> with_finish(leased(Registry, Id), Config)
+    Config = holt_singleton_sup:find(Id),
+    case {holt_singleton_mode:is_pending(Config), Config} of
+        {_, none} -> {invalid, no_instance};
+        {true, _} -> with_finish(of_other_mode(Config), Config);
+        {false, #{store := none, name := Sup}} -> with_finish(supervised(Sup, Id), Config);
+        {false, #{name := Registry}} -> with_finish(leased(Registry, Id), Config)
     end.
 
 %% @doc Describes the singleton if `Child' is its id, its pid or a via name of it.
@@ -32,8 +34,9 @@ explain(Id, Id) ->
 explain(Id, {via, Module, Id}) when Module =:= holt_singleton; Module =:= 'Elixir.Holt.Singleton' ->
     explain(Id);
 explain(Id, Child) ->
-    case holt_singleton_sup:find(Id) of
-        #{store := none, name := Sup} = Config ->
+    Config = holt_singleton_sup:find(Id),
+    case {holt_singleton_mode:is_pending(Config), Config} of
+        {false, #{store := none, name := Sup}} ->
             with_finish(holt_child_explain:explain(Sup, Child), Config);
         _ ->
             if_process(process(Child), explain(Id))
@@ -68,6 +71,13 @@ if_process({invalid, {bad_via, _}} = Invalid, _Result) -> Invalid;
 if_process(Pid, #{pid := Pid} = Explanation) when is_pid(Pid) -> Explanation;
 if_process(_Other, #{}) -> {error, not_found};
 if_process(_Process, Invalid) -> Invalid.
+
+-spec of_other_mode(holt_singleton_sup:config()) -> holt_singleton:explanation().
+of_other_mode(#{id := Id, other_name := Other} = Config) ->
+    case holt_singleton_mode:other_copy(Config) of
+        none -> waiting(Id, undefined, not_started);
+        Pid -> #{id => Id, state => running, pid => Pid, member => {Other, node(Pid)}}
+    end.
 
 -spec supervised(Sup :: atom(), Id :: term()) -> result().
 supervised(Sup, Id) ->
