@@ -74,7 +74,12 @@ no_quorum(Names) ->
             after_ms => ?QUORUM_MS,
             message => [
                 "this node reaches too few members for a quorum, and runs nothing of ",
-                holt_problem_text:instances(Names)
+                holt_problem_text:instances(Names),
+                "; if the missing nodes are dead and will not return under their names, call ",
+                holt_syntax:hint(
+                    "holt_cluster:evict(Instance, absent)", "Holt.Cluster.evict(instance, :absent)"
+                ),
+                " for each"
             ],
             ending => "this node no longer lacks a quorum"
         }

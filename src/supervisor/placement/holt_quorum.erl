@@ -2,11 +2,18 @@
 %% @private
 %% @doc Asks a user's distribution module twice a second whether enough members are present, in a
 %% process of its own.  It also has the children placed again when the members have changed.
+%% For the built-in majority, it warns of a cluster that cannot lose a member.
 -module(holt_quorum).
 
--export([start_link/2, look/2]).
+-include_lib("kernel/include/logger.hrl").
+
+-export([start_link/2, look/2, note_members/1]).
+%% For a timer
+-export([warn_of_pair/2]).
 
 -define(LOOK_MS, 500).
+%% A larger cluster has two members for less than this time, while it forms or is deployed.
+-define(PAIR_MS, 30000).
 
 %% @doc Begins, if this distribution is a module.  The process ends with the calling one.
 -spec start_link(Name :: atom(), holt_distribution:distribution()) -> ok.
@@ -48,4 +55,43 @@ look(Name, Module, Infos) ->
                 holt_log:may_say(Name, callbacks) andalso
                     holt_reports:log(error, Name, Text, [Module, {Class, Reason, Stack}]),
             ok
+    end.
+
+%% @doc To be called when the members have changed.
+-spec note_members(Name :: atom()) -> ok.
+note_members(Name) ->
+    case {holt_children:config(Name), hosts(Name), holt_node_facts:get({?MODULE, has_warned})} of
+        {#{distribution := uniform_quorum}, [_, _] = Pair, none} ->
+            Warn = fun() -> ?MODULE:warn_of_pair(Name, Pair) end,
+            {ok, _} = timer:apply_after(?PAIR_MS, erlang, apply, [Warn, []]),
+            ok;
+        _ ->
+            ok
+    end.
+
+%% @doc Warns if these two members are still there, and are all the voters.  A node does so once.
+-spec warn_of_pair(Name :: atom(), Pair :: [holt_nif:member()]) -> ok.
+warn_of_pair(Name, Pair) ->
+    Voters = [Member || #{member := Member, voter := true} <- holt_distribution:infos(Name, [])],
+    IsPair = Voters =:= Pair andalso hosts(Name) =:= Pair,
+    case IsPair andalso holt_node_facts:put_new({?MODULE, has_warned}, true) of
+        true ->
+            ?LOG_WARNING(
+                "holt: ~ts needs a majority, but has only two voters, so a crash of either node "
+                "stops all its children; run a third node, or use no quorum",
+                [holt_log:instance(Name)],
+                holt_log:meta()
+            );
+        false ->
+            ok
+    end.
+
+-spec hosts(Name :: atom()) -> [holt_nif:member()].
+hosts(Name) ->
+    case holt_nif:members(Name) of
+        {invalid, _} ->
+            [];
+        Members ->
+            CallOnly = holt_hosting:call_only_nodes(Name),
+            lists:sort([M || {_, Node} = M <- Members, not lists:member(Node, CallOnly)])
     end.

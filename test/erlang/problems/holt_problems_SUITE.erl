@@ -352,7 +352,7 @@ no_quorum(Config) ->
     Spec = fun(Name) -> holt_supervisor:child_spec(Options#{name => Name}) end,
     #{nodes := [A]} = Cluster = holt_test:start_cluster(1, #{children => [Spec(one), Spec(two)]}),
     [#{message := Message}] = await_problems([no_quorum], A),
-    assert_text("runs nothing of one, two", Message),
+    assert_text("runs nothing of one, two; .*evict", Message),
     alerts(['HoltNoQuorum'], [A], Config),
     _ = holt_test:add_node(Cluster),
     await_problems([], A).

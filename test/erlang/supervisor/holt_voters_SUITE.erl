@@ -16,11 +16,49 @@ all() ->
         joiners_inherit_the_absence_age,
         replacements_keep_the_majority,
         newcomers_give_a_minority_no_quorum,
+        two_voters_are_warned_of_once,
+        only_one_half_admits_a_newcomer,
         stopped_supervisor_has_no_members
     ].
 
 end_per_testcase(_Case, _Config) ->
     holt_test:stop().
+
+two_voters_are_warned_of_once(_Config) ->
+    #{nodes := [A, _]} = pair([one, two]),
+    ok = holt_ct_log:record(A),
+    Lines = fun() -> holt_ct_log:lines(A, "has only two voters") end,
+    holt_ct:wait_until(fun() -> Lines() =/= [] end, 60000),
+    Pair = lists:sort(call(A, holt_nif, members, [one])),
+    ok = call(A, holt_quorum, warn_of_pair, [one, Pair]),
+    ?assertMatch([_], Lines()).
+
+%% A crash looks like this to the survivor, so its replacement restores the quorum only sometimes.
+only_one_half_admits_a_newcomer(_Config) ->
+    #{nodes := [A, B]} = Cluster = pair([one]),
+    IsQuorate = fun(Node) -> call(Node, holt_nif, children_quorate, [one]) end,
+    ok = holt_test:partition([A], [B]),
+    wait_until(fun() -> not IsQuorate(A) andalso not IsQuorate(B) end),
+    [C, D] = [holt_test:add_node(Cluster, #{children => []}) || _ <- [c, d]],
+    ok = holt_test:partition([A, C], [B, D]),
+    [{ok, _} = call(Node, ?MODULE, start_majority, [one]) || Node <- [C, D]],
+    wait_until(fun() -> [length(call(N, holt_nif, members, [one])) || N <- [A, B]] =:= [2, 2] end),
+    wait_until(fun() -> IsQuorate(A) orelse IsQuorate(B) end),
+    ?assertEqual([false, true], lists:sort([IsQuorate(A), IsQuorate(B)])).
+
+pair(Names) ->
+    Options = #{distribution => uniform_quorum},
+    Specs = [holt_supervisor:child_spec(Options#{name => Name}) || Name <- Names],
+    #{nodes := Nodes} = Cluster = holt_test:start_cluster(2, #{children => Specs}),
+    %% The cluster has formed when its first voter set has reached both nodes.
+    Formed = #{members => 2, settle => 1000},
+    [ok = call(Node, holt_cluster, await_ready, [Name, Formed]) || Node <- Nodes, Name <- Names],
+    Cluster.
+
+start_majority(Name) ->
+    {ok, Pid} = holt_supervisor:start_link(#{name => Name, distribution => uniform_quorum}),
+    true = unlink(Pid),
+    {ok, Pid}.
 
 %% A caller that is choosing a member may see its instance stop between two lookups.
 stopped_supervisor_has_no_members(_Config) ->
