@@ -13,10 +13,15 @@
 %% The application starts this instance of {@link holt_names}, named `holt_default', with `handoff'
 %% on and active redistribution.  The application setting `default' holds further options, or is
 %% `false' for no default instance.  `{via, holt, Name}' is a name for OTP's behaviours.
+%%
+%% {@link call/3}, {@link cast/2} and {@link send/2} also take the via tuple of any other process,
+%% and need no default instance for that.
 -module(holt).
 
 -compile({parse_transform, holt_doc}).
 -compile({no_auto_import, [registered/0]}).
+
+-include("holt_badarg.hrl").
 
 -export([register_name/4, register_name/5, register_name/2, register/3, register/4]).
 -export([whereis_or_register_name/4, whereis_or_register_name/5]).
@@ -25,13 +30,17 @@
 -export([join/2, leave/2, members/1, publish/2, multi_call/2, multi_call/3]).
 -export([handoff/2, move/2, rebalance/1, rebalance/2, drain/0, supervisor/0]).
 -export([is_duplicate/0]).
+%% For holt_via
+-export([holt_route/1]).
 
 -type name() :: holt_names:name().
+-type via() :: {via, module(), term()}.
 -type group() :: holt_names:group().
 -type options() :: holt_names:options().
 -type started() :: holt_names:started().
 
 -define(INSTANCE, holt_default).
+-define(CALL_MS, 5000).
 
 %% @doc Starts a process on the node that owns `Name', and registers it.
 %% @see holt_names:register_name/5
@@ -100,29 +109,65 @@ whereis_name(Name) ->
 registered() ->
     holt_names:registered(?INSTANCE).
 
-%% @doc Sends a message.
+%% @doc Sends a message to a name or a via tuple, and returns `ok'.
+%%
+%% While the process starts, moves or restarts, the message waits on this node, and then arrives
+%% once. The messages and calls of one sender to one process keep their order. A message to an
+%% unknown name is dropped. See {@link call/3} for via tuples.
 %% @see holt_names:send/3
--spec send(name(), Message :: term()) -> ok.
+-spec send(name() | via(), Message :: term()) -> ok.
 send(Name, Message) ->
-    holt_names:send(?INSTANCE, Name, Message).
+    case route(Name) of
+        name -> holt_names:send(?INSTANCE, Name, Message);
+        Route -> holt_via:send(Route, Message)
+    end.
 
-%% @doc Sends a cast.
+%% @doc Sends a cast, which waits during a move as with {@link send/2}.
 %% @see holt_names:cast/3
--spec cast(name(), Request :: term()) -> ok.
+-spec cast(name() | via(), Request :: term()) -> ok.
 cast(Name, Request) ->
-    holt_names:cast(?INSTANCE, Name, Request).
+    send(Name, {'$gen_cast', Request}).
 
-%% @doc Calls a process with a timeout of five seconds.
+%% @doc Calls a process as {@link call/3} does, with a timeout of five seconds.
 %% @see holt_names:call/3
--spec call(name(), Request :: term()) -> term().
+-spec call(name() | via(), Request :: term()) -> term().
 call(Name, Request) ->
-    holt_names:call(?INSTANCE, Name, Request).
+    case route(Name) of
+        name -> holt_names:call(?INSTANCE, Name, Request);
+        Route -> ?RESULT(holt_via:call(Route, Request, ?CALL_MS), [Name, Request])
+    end.
 
-%% @doc Calls a process, and waits for it while it moves or restarts.
+%% @doc Calls a process by its name or via tuple, and waits for it while it moves or restarts.
+%%
+%% The request is handled at most once. The caller exits with `{noproc, _}' at once if no process
+%% has the name and no child will take it again. As with any call, it also exits on a timeout, if
+%% the process exits without replying, or if its node is lost.
+%%
+%% A via tuple may be that of a unique {@link holt_registry}, of {@link holt_names}, of
+%% {@link holt_singleton} or of this module. Any other goes to `gen_server:call/3'. A process that
+%% has the whole tuple as its name in the default instance comes first.
+%%
+%% ```
+%%   1> {ok, _} = holt_registry:start_link(#{name => doc_rooms}).
+%%   2> holt:cast({via, holt_registry, {doc_rooms, lobby}}, hello).
+%%   ok
+%% '''
 %% @see holt_names:call/4
--spec call(name(), Request :: term(), timeout()) -> term().
+-spec call(name() | via(), Request :: term(), timeout()) -> term().
 call(Name, Request, Timeout) ->
-    holt_names:call(?INSTANCE, Name, Request, Timeout).
+    case route(Name) of
+        name -> holt_names:call(?INSTANCE, Name, Request, Timeout);
+        Route -> ?RESULT(holt_via:call(Route, Request, Timeout), [Name, Request, Timeout])
+    end.
+
+-spec route(name() | via()) -> holt_via:route() | name.
+route({via, _, _} = Via) -> holt_via:route(?INSTANCE, Via);
+route(_Name) -> name.
+
+%% @private
+-spec holt_route(name()) -> holt_via:route().
+holt_route(Name) ->
+    holt_names:holt_route({?INSTANCE, Name}).
 
 %% @doc Adds a process to a group.
 %% @see holt_names:join/3

@@ -15,6 +15,18 @@
     end
 ).
 
+%% These also name the child to add, if the registry does not run.
+-define(NO_REGISTRY(Registry, Arguments),
+    erlang:error(badarg, Arguments, holt_error:no_registry(Registry))
+).
+-define(IN_REGISTRY(Result, Registry, Arguments),
+    case Result of
+        {invalid, no_instance} -> ?NO_REGISTRY(Registry, Arguments);
+        {invalid, Cause} -> ?BADARG(Cause, Arguments);
+        Answer -> Answer
+    end
+).
+
 %% Returns the reply to a request, or fails as gen_server:call/3 does.
 -define(RESULT(Expression, Arguments),
     case Expression of

@@ -35,6 +35,7 @@
 -export([take_delta/2, merge/2]).
 
 -export_type([map_name/0, key/0, value/0, options/0, diff/0]).
+-export_type([option/0]).
 
 -type map_name() :: atom() | pid().
 %% The name of a map, or the pid of its root process on this node.
@@ -45,8 +46,40 @@
 -type value() :: term().
 %% Any term.
 
--type options() :: #{atom() => term()} | [{atom(), term()} | atom()].
+-type options() ::
+    #{
+        name => atom(),
+        members => auto | [node() | atom() | holt_cluster:member()],
+        node_allow => holt_cluster:node_patterns(),
+        node_deny => holt_cluster:node_patterns(),
+        settle_ms => pos_integer(),
+        orphan_ms => pos_integer(),
+        subscriber_messages_max => pos_integer(),
+        vector_interval_ms => pos_integer(),
+        replica_restart_ms => pos_integer(),
+        probe_ms => pos_integer(),
+        vouch_ms => pos_integer(),
+        flap_ms_max => pos_integer(),
+        forget_after_ms => pos_integer(),
+        clock_bound_ms => pos_integer(),
+        window_bytes => pos_integer(),
+        message_bytes_max => pos_integer(),
+        key_bytes_max => pos_integer(),
+        value_bytes_max => pos_integer(),
+        on_diffs => fun(([diff()]) -> term()) | {module(), atom(), [term()]},
+        crdt => term(),
+        sync_interval => term(),
+        max_sync_size => term()
+    }
+    | [option()].
 %% A map or proplist; see {@link start_link/1}.
+
+-type option() ::
+    holt_cluster:instance_option()
+    | {value_bytes_max, pos_integer()}
+    | {on_diffs, fun(([diff()]) -> term()) | {module(), atom(), [term()]}}
+    | {crdt | sync_interval | max_sync_size, term()}.
+%% An element of {@link options()} in the form of a list.
 
 -type diff() :: {put, key(), value()} | {delete, key()}.
 %% A change, as passed to the `on_diffs' callback.

@@ -82,7 +82,8 @@ metrics() ->
             {contests, counter, names, <<"Name conflicts resolved by a custom function">>},
             {contests_failed, counter, names, <<"Failed calls of the conflict function">>},
             {losers_killed, counter, processes, <<"Conflict losers killed after the grace time">>},
-            {undecodable_reads, counter, values, <<"Reads of values that this VM cannot decode">>}
+            {undecodable_reads, counter, values, <<"Reads of values that this VM cannot decode">>},
+            {unknown_name_messages, counter, messages, <<"Messages dropped for an unknown name">>}
         ] ++ holt_entity_metrics:metrics() ++ holt_reports:metrics() ++
         holt_problem_metrics:metrics() ++ holt_discovery_metrics:metrics().
 
@@ -95,11 +96,12 @@ samples(Name) ->
         Native ->
             Events = {events_queued, none, queued(holt_events:process_name(Name))},
             Reads = {undecodable_reads, none, holt_value:undecodable_reads(Name)},
+            Unknown = {unknown_name_messages, none, holt_target_process:unknown_count(Name)},
             Children = holt_reports:samples(Name) ++ holt_entity_metrics:samples(Name),
             Counts = [{Metric, none, N} || {Metric, N} <- maps:to_list(holt_contest:counts(Name))],
             [
                 {Metric, labels(Name, About), Value}
-             || {Metric, About, Value} <- Native ++ [Events, Reads | Counts] ++ Children
+             || {Metric, About, Value} <- Native ++ [Events, Reads, Unknown | Counts] ++ Children
             ]
     end.
 

@@ -4,7 +4,7 @@
 
 -behaviour(gen_server).
 
--export([section/2]).
+-export([section/2, cluster/2]).
 %% On a node
 -export([boot/0, fill/2, calls/2, hosted/0, merged/0, sent_bytes/0, move_all/1, isolate/1]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).

@@ -168,4 +168,8 @@ defmodule Holt.Names do
   @doc false
   @spec send({instance(), name()}, term()) :: :ok
   defdelegate send(via, message), to: :holt_names
+
+  @doc false
+  @spec holt_route({instance(), name()}) :: :holt_via.route()
+  defdelegate holt_route(via), to: :holt_names
 end

@@ -925,4 +925,8 @@ defmodule Holt.Registry do
   @doc false
   @spec send(name(), message) :: pid() | message when message: term()
   defdelegate send(name, message), to: :holt_registry
+
+  @doc false
+  @spec holt_route(name()) :: :holt_via.route()
+  defdelegate holt_route(name), to: :holt_registry
 end

@@ -156,4 +156,8 @@ defmodule Holt.Singleton do
 
   @doc false
   defdelegate send(id, message), to: :holt_singleton
+
+  @doc false
+  @spec holt_route(term()) :: :holt_via.route()
+  defdelegate holt_route(id), to: :holt_singleton
 end

@@ -20,7 +20,7 @@
 
 -define(TABLE, holt_log).
 
--define(TALLY_SIZE, 5).
+-define(TALLY_SIZE, 6).
 
 %% Lines about one topic in a period, and how long that is.
 -define(LINES_MAX, 10).

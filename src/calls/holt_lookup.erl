@@ -3,10 +3,11 @@
 %% @doc Looks up the process of an address in this node's replicas.
 -module(holt_lookup).
 
--export([find/1, owners/1, is_claimed/3, registry_key/2]).
+-export([find/1, is_id/3, owners/1, is_claimed/3, registry_key/2]).
 
 -export_type([address/0, found/0]).
 
+%% The name of a process that no supervisor runs has its registry in place of the supervisor.
 -type address() ::
     {named, Supervisor :: atom(), Registry :: atom(), Name :: term()}
     | {child, Supervisor :: atom(), Id :: term()}
@@ -19,11 +20,13 @@
 -spec find(address()) -> found().
 find({named, Sup, Registry, Name}) ->
     case holt_nif:whereis(Registry, Name) of
+        undefined when Sup =:= Registry ->
+            none;
         undefined ->
             %% The name is free between two processes, but the record stays.
-            case holt_nif:child_get(Sup, Name) of
-                {_, _, _, _, _, _, _} -> again;
-                _ -> inside(Sup, claimants(Sup, Registry, Name))
+            case is_id(Sup, Registry, Name) of
+                true -> again;
+                false -> inside(Sup, claimants(Sup, Registry, Name))
             end;
         PidOrInvalid ->
             PidOrInvalid
@@ -42,14 +45,22 @@ find({via, _Sup, Module, Name}) ->
             end
     end.
 
+%% @doc Returns whether a name is the id of a child.  That is so only in a names instance.
+-spec is_id(Supervisor :: atom(), Registry :: atom(), Name :: term()) -> boolean().
+is_id(Sup, Registry, Name) ->
+    case holt_nif:child_get(Sup, Name) of
+        {_, _, _, _, _, _, _} -> holt_parts:supervisor(Registry) =:= Sup;
+        _ -> false
+    end.
+
 %% @doc Returns the ids of the children that an address may belong to.
 -spec owners(address()) -> [Id :: term()].
 owners({child, _Sup, Id}) ->
     [Id];
 owners({named, Sup, Registry, Name}) ->
-    case holt_nif:child_get(Sup, Name) of
-        none -> holt_succession:claimants(Sup, Registry, Name);
-        _ -> [Name]
+    case is_id(Sup, Registry, Name) of
+        true -> [Name];
+        false -> holt_succession:claimants(Sup, Registry, Name)
     end;
 owners({via, Sup, Module, Name}) ->
     case registry_key(Module, Name) of

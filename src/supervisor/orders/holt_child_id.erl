@@ -4,7 +4,7 @@
 %% answer, {@link holt_pid_index} searches the local records.
 -module(holt_child_id).
 
--export([id_of/2]).
+-export([id_of/2, moved/2]).
 
 -type found() :: {ok, Id :: term()} | {error, not_found} | holt_nif:invalid().
 
@@ -16,6 +16,7 @@ id_of(Name, Pid) ->
         Found -> Found
     end.
 
+%% @doc Returns the id of the child that a process was when its move began.
 -spec moved(atom(), pid()) -> {ok, Id :: term()} | {error, not_found}.
 moved(Name, Pid) ->
     case {holt_marks:moved_child(Pid), holt_children:find_config(Name)} of

@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Tells whether a supervisor that has just started may still lack the records of its peers.
-%% Until it has them, a miss in its replica does not show that a target is unknown.
+%% @doc Tells whether a supervisor or a unique registry that has just started may still lack the
+%% data of its peers.  Until it has them, a miss does not show that a target is unknown.
 -module(holt_joining).
 
 -export([note/2, is_starting/1, unmet/1, has_unmet_peer/1]).
@@ -12,7 +12,7 @@
 
 %% @doc Notes that the root of an instance begins to start its processes, or has started them.
 -spec note(holt_options:config(), starting | started) -> ok.
-note(#{children := none}, _Phase) ->
+note(#{keys := Keys}, _Phase) when Keys =:= duplicate; Keys =:= map ->
     ok;
 note(#{name := Sup}, starting) ->
     holt_node_facts:put({?MODULE, Sup}, starting);
@@ -45,9 +45,9 @@ unmet(Sup, Deadline) ->
 
 -spec replicas(Supervisor :: atom()) -> [atom()].
 replicas(Sup) ->
-    case holt_children:config(Sup) of
-        #{names := #{registry := Registry}} -> [Sup, Registry];
-        #{} -> [Sup]
+    case holt_children:find_config(Sup) of
+        {ok, #{names := #{registry := Registry}}} -> [Sup, Registry];
+        _ -> [Sup]
     end.
 
 -spec behind(Instance :: atom(), IsGreeting :: boolean()) -> [node()].

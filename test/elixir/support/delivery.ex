@@ -55,6 +55,7 @@ defmodule Lab.Sink do
 
   @impl true
   def handle_info({:holt, :die}, state), do: {:stop, :shutdown, state}
+  def handle_info({:add, _} = request, state), do: handle_cast(request, state)
 
   defp write(item, {key, ledger}), do: Lab.Ledger.write(ledger, key, item)
 end

@@ -40,17 +40,18 @@ defmodule Lab.Senders do
 
   def start(_entity_or_singleton, _ledger), do: :ok
 
-  def takes_casts?({kind, _}), do: kind in [:name, :entity, :singleton]
+  def takes_casts?({kind, _}), do: kind != :child
 
   def call({:name, _} = key, request), do: Holt.call(key, request, @wait_ms)
   def call({:entity, _} = key, request), do: Journal.call(key, request, @wait_ms)
   def call({:singleton, _}, request), do: Holt.Singleton.call(Sink, request, @wait_ms)
   def call({:child, _} = key, request), do: Holt.Supervisor.call(Lab.Unique, key, request, @wait_ms)
-  def call(key, request), do: Holt.Supervisor.call(Lab.Unique, via(key), request, @wait_ms)
+  def call(key, request), do: Holt.call(via(key), request, @wait_ms)
 
   def cast({:name, _} = key, request), do: Holt.cast(key, request)
   def cast({:entity, _} = key, request), do: Journal.cast(key, request)
   def cast({:singleton, _}, request), do: Holt.Singleton.cast(Sink, request)
+  def cast(key, request), do: Holt.cast(via(key), request)
 
   def whereis({:name, _} = key), do: Holt.whereis_name(key)
   def whereis({:entity, _} = key), do: Journal.whereis(key)

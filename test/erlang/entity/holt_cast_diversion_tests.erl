@@ -1,6 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc A seeded simulation of one diverted queue, with three senders, three heirs and an entity.
-%% Answers come late or twice, casts travel for any time, and heirs stop or are killed.
+%% @doc A seeded simulation of one diverted queue, with three senders and three heirs.  Its target
+%% is an entity, or a plain process, as one with a via name is.  Answers come late or twice, casts
+%% travel for any time, and heirs stop or are killed.
 -module(holt_cast_diversion_tests).
 
 -include_lib("eunit/include/eunit.hrl").
@@ -8,7 +9,7 @@
 
 %% A message is `{Sender, Number}'.
 -record(world, {
-    queue = {holt_cast_delivery:new(true, 0), none},
+    queue,
     courier = none,
     %% The live heirs, each with its list of `{Sender, Message}'.
     heirs = #{pid(b) => [], pid(c) => [], pid(d) => []},
@@ -25,17 +26,21 @@
 }).
 
 guarantees_test_() ->
-    {timeout, 300, fun() -> lists:foreach(fun run/1, lists:seq(1, 1000)) end}.
+    [
+        {timeout, 300, fun() -> [run(Seed, Target) || Seed <- lists:seq(1, Seeds)] end}
+     || {Target, Seeds} <- [{entity, 1000}, {process, 500}]
+    ].
 
-run(Seed) ->
+run(Seed, Target) ->
+    Start = #world{queue = {holt_cast_delivery:new(Target =:= entity, 0), none}},
     _ = rand:seed(exsss, Seed),
     Work = [courier, ask, network, network, deliver],
     Actions = [stop, kill | lists:append(lists:duplicate(6, [cast, divert, repeat | Work]))],
     Step = fun(_, World) -> check_accounted(act(pick(Actions), World)) end,
     try
-        settle(Work, 5000, lists:foldl(Step, #world{}, lists:seq(1, 150)))
+        settle(Work, 5000, lists:foldl(Step, Start, lists:seq(1, 150)))
     catch
-        error:Reason:Stack -> erlang:raise(error, {{seed, Seed}, Reason}, Stack)
+        error:Reason:Stack -> erlang:raise(error, {{seed, Seed, Target}, Reason}, Stack)
     end.
 
 settle(Work, Steps, #world{cast = Cast, released = Released, network = Network} = World) ->
@@ -88,6 +93,15 @@ act(cast, #world{queue = Queue, next = Number} = World) ->
 act(courier, #world{courier = {Messages, {Ticket, _}}, queue = {Delivery, Diversion}} = World) ->
     {Count, Next} = offer(Ticket, lists:sublist(Messages, rand:uniform(3) - 1), World),
     Result = pick([{ok, Count}, {recalled, {outcome_unknown, interrupted}}]),
+    {delivered, Gone, Rest} = holt_cast_delivery:ended(Result, 0, Delivery),
+    dispatch(perform({release, Gone}, Next#world{courier = none, queue = {Rest, Diversion}}));
+%% A busy connection takes only the first messages, and a closed gate none until the recall.
+act(courier, #world{courier = {Messages, none}, queue = {Delivery, Diversion}} = World) ->
+    {Result, Next} =
+        case offer(make_ref(), lists:sublist(Messages, rand:uniform(3) - 1), World) of
+            {0, Same} -> {{recalled, timeout}, Same};
+            {Count, Sent} -> {{ok, Count}, Sent}
+        end,
     {delivered, Gone, Rest} = holt_cast_delivery:ended(Result, 0, Delivery),
     dispatch(perform({release, Gone}, Next#world{courier = none, queue = {Rest, Diversion}}));
 act(divert, #world{heirs = Heirs} = World) when map_size(Heirs) > 0 ->

@@ -715,7 +715,10 @@ daemon_tells_the_same_numbers(Config) ->
     Labels = fun(Samples) ->
         lists:usort([{Name, lists:sort(maps:keys(L))} || #{name := Name, labels := L} <- Samples])
     end,
-    OfProcesses = [events_queued, contests, contests_failed, losers_killed, undecodable_reads],
+    OfProcesses = [
+        events_queued, contests, contests_failed, losers_killed, undecodable_reads,
+        unknown_name_messages
+    ],
     Common = [S || #{name := Name} = S <- Ours, not lists:member(Name, OfProcesses)],
     ?assertEqual(Metrics(Common), Metrics(Theirs)),
     ?assertEqual(Labels(Common), Labels(Theirs)),

@@ -772,9 +772,16 @@ wrong_use_says_what_is_wrong(Config) ->
 without_an_instance_all_say_so(Config) ->
     Reg = registry(Config),
     ok = holt_registry:stop(Reg),
+    Missing = fun(Name) -> lists:concat(["no registry named ", Name, " on this node"]) end,
+    Advice = fun
+        (Name, register, [_, _, _ | _]) -> holt_registry_SUITE:advice(Name);
+        (Name, register_name, _) -> holt_registry_SUITE:advice(Name);
+        (Name, whereis_name, _) -> holt_registry_SUITE:advice(Name);
+        (_Name, _Function, _Arguments) -> ""
+    end,
     _ = [
         ?assertEqual(
-            [{1, lists:concat(["no registry named ", Name, " on this node"])}],
+            [{1, Missing(Name) ++ Advice(Name, Function, Arguments)}],
             holt_ct:badarg(fun() -> apply(holt_registry, Function, Arguments) end),
             Function
         )

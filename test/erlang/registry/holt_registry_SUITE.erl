@@ -220,10 +220,17 @@ names_are_listed(Config) ->
 %%--------------------------------------------------------------------
 %% Wrong use
 
+advice(Registry) ->
+    lists:concat([
+        "; add holt_registry:child_spec(#{name => ", Registry, "}) to the supervision tree, "
+        "before the processes that use it"
+    ]).
+
 wrong_use_says_what_is_wrong(Config) ->
     Reg = registry(Config),
     Fun = fun() -> ok end,
     NoInstance = "no registry named nowhere on this node",
+    NoRegistry = NoInstance ++ advice(nowhere),
     FunInKey = "a key cannot hold a fun",
     TooLarge =
         "the encoded key exceeds the registry's key_bytes_max; shorten it or raise the limit",
@@ -237,7 +244,7 @@ wrong_use_says_what_is_wrong(Config) ->
     Remote = remote_pid(),
     {ok, _} = holt_registry:register(Reg, mine, 1),
     Cases = [
-        {1, NoInstance, fun() -> holt_registry:register(nowhere, key, 1) end},
+        {1, NoRegistry, fun() -> holt_registry:register(nowhere, key, 1) end},
         {1, NoInstance, fun() -> holt_registry:unregister(nowhere, key) end},
         {1, NoInstance, fun() -> holt_registry:lookup(nowhere, key) end},
         {1, NoInstance, fun() -> holt_registry:is_registered(nowhere, key) end},
@@ -245,9 +252,9 @@ wrong_use_says_what_is_wrong(Config) ->
         {1, NoInstance, fun() -> holt_registry:count(nowhere) end},
         {1, NoInstance, fun() -> holt_registry:to_list(nowhere) end},
         {1, NoInstance, fun() -> holt_registry:update_value(nowhere, key, fun same/1) end},
-        {1, NoInstance, fun() -> holt_registry:register_name({nowhere, key}, self()) end},
+        {1, NoRegistry, fun() -> holt_registry:register_name({nowhere, key}, self()) end},
         {1, NoInstance, fun() -> holt_registry:unregister_name({nowhere, key}) end},
-        {1, NoInstance, fun() -> holt_registry:whereis_name({nowhere, key}) end},
+        {1, NoRegistry, fun() -> holt_registry:whereis_name({nowhere, key}) end},
         {1, NoInstance, fun() -> holt_registry:send({nowhere, key}, hello) end},
         {1, NoInstance, fun() -> holt_registry:stop(nowhere) end},
         {1, NoInstance, fun() -> holt_registry:stop(nowhere, normal) end},

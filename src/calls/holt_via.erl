@@ -1,0 +1,186 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Routes the calls and messages that {@link holt} gets for a via tuple.
+%%
+%% A via module of holt exports `holt_route/1', which says what one of its names stands for.  The
+%% names of any other module go to the plain function.
+%%
+%% A name in a registry is first tried directly, through the gate.  Only if that fails does
+%% {@link holt_name_owner} look for a supervisor.  From there on, the request is one to a named
+%% process of that supervisor, which is an address that every release knows.
+-module(holt_via).
+
+-export([route/2, call/3, send/2]).
+
+-export_type([route/0]).
+
+%% In the dictionary of a process that has queued casts: the supervisors in their addresses.
+-define(OWNERS, '$holt_via').
+%% A sender waits so long for other nodes to name a supervisor.
+-define(OWNER_MS, 5000).
+
+-type via() :: {via, module(), Name :: term()}.
+-type route() ::
+    {registry, Registry :: atom(), Key :: term()}
+    | {target, holt_target:target()}
+    | {plain, via()}
+    | {invalid, holt_error:cause()}.
+
+%% @doc Returns where the requests to a tuple go, or `name' if it is a name like any other.
+-spec route(DefaultInstance :: atom(), {via, term(), term()}) -> route() | name.
+route(Default, {via, Module, _} = Via) ->
+    case is_atom(Module) andalso not is_name(Default, Via) of
+        true -> route_by_module(Via);
+        false -> name
+    end.
+
+%% The name of a process that moves is free for a moment, but its record stays.
+-spec is_name(Instance :: atom(), via()) -> boolean().
+is_name(Instance, Via) ->
+    case holt_nif:whereis(Instance, Via) of
+        undefined -> holt_lookup:is_id(holt_parts:supervisor(Instance), Instance, Via);
+        Found -> is_pid(Found)
+    end.
+
+-spec route_by_module(via()) -> route() | name.
+route_by_module({via, Module, Name} = Via) ->
+    case exports(Module, holt_route) of
+        true ->
+            Module:holt_route(Name);
+        false ->
+            case exports(Module, whereis_name) of
+                true -> {plain, Via};
+                false -> name
+            end
+    end.
+
+-spec exports(module(), Function :: atom()) -> boolean().
+exports(Module, Function) ->
+    erlang:function_exported(Module, Function, 1) orelse
+        (code:ensure_loaded(Module) =:= {module, Module} andalso
+            erlang:function_exported(Module, Function, 1)).
+
+%%--------------------------------------------------------------------
+%% Calls
+
+-spec call(route(), Request :: term(), Timeout :: term()) -> holt_target:result().
+call(Route, Request, Timeout) ->
+    case {Route, holt_deadline:timeout_ms(Timeout)} of
+        {_, error} ->
+            {invalid, not_a_timeout};
+        {{registry, Registry, Key}, Ms} ->
+            call_registered(Registry, Key, Request, Ms);
+        {{target, {holt_target_process, Address}}, Ms} ->
+            holt_target_process:call(Address, Request, Ms);
+        {{target, Target}, Ms} ->
+            holt_call:run(Target, holt_target_process:call_request(Request), Ms);
+        {{plain, Via}, _} ->
+            {ok, gen_server:call(Via, Request, Timeout)};
+        {{invalid, Cause}, _} ->
+            {invalid, Cause}
+    end.
+
+-spec call_registered(atom(), Key :: term(), term(), holt_remote:timeout_ms()) ->
+    holt_target:result().
+call_registered(Registry, Key, Request, Ms) ->
+    case {queued_for(Registry, Key), holt_nif:whereis(Registry, Key)} of
+        {none, Pid} when Pid =:= self() ->
+            {exit, calling_self};
+        {none, Pid} when is_pid(Pid) ->
+            call_found(Pid, Registry, Key, Request, Ms);
+        {none, {invalid, Cause}} when Cause =/= no_instance ->
+            {invalid, Cause};
+        {none, _Missing} ->
+            Deadline = holt_deadline:new(Ms),
+            Address = {named, holt_name_owner:find(Registry, Key, Ms), Registry, Key},
+            holt_target_process:call(Address, Request, holt_deadline:left(Deadline));
+        {{ok, Owner}, _} ->
+            holt_target_process:call({named, Owner, Registry, Key}, Request, Ms)
+    end.
+
+-spec call_found(pid(), atom(), Key :: term(), term(), holt_remote:timeout_ms()) ->
+    holt_target:result().
+call_found(Pid, Registry, Key, Request, Ms) ->
+    Deadline = holt_deadline:new(Ms),
+    case holt_target_process:try_call(Pid, Request, Ms) of
+        Outcome when Outcome =:= closed; Outcome =:= {exit, noproc} ->
+            case {holt_name_owner:find(Registry, Key, holt_deadline:left(Deadline)), Outcome} of
+                {Registry, {exit, noproc}} ->
+                    %% No keeper can say whether the process has handled the request.
+                    Outcome;
+                {Owner, _} ->
+                    Call = holt_target_process:call_request(Request),
+                    holt_call:resume(Outcome, Pid, target(Owner, Registry, Key), Call, Deadline)
+            end;
+        Result ->
+            Result
+    end.
+
+%%--------------------------------------------------------------------
+%% Messages
+
+%% @doc Sends a message, now or later.  As with a cast, no name makes this fail.
+-spec send(route(), Message :: term()) -> ok.
+send({registry, Registry, Key}, Message) ->
+    case queued_for(Registry, Key) of
+        none -> send_registered(Registry, Key, Message);
+        {ok, Owner} -> send({target, target(Owner, Registry, Key)}, Message)
+    end;
+send({target, {holt_target_process, Address}}, Message) ->
+    holt_target_process:send(Address, Message);
+send({target, Target}, Message) ->
+    _ = holt_outbox:send(Target, Message),
+    ok;
+send({plain, {via, Module, Name}}, Message) ->
+    try Module:send(Name, Message) of
+        _Pid -> ok
+    catch
+        _:_Unregistered -> ok
+    end;
+send({invalid, _}, _Message) ->
+    ok.
+
+-spec send_registered(Registry :: atom(), Key :: term(), Message :: term()) -> ok.
+send_registered(Registry, Key, Message) ->
+    Request = holt_target_process:cast_request([Message], none),
+    case holt_call:try_once(target(Registry, Registry, Key), Request, self()) of
+        sent ->
+            ok;
+        {invalid, duplicate_keys} ->
+            send_to_all(holt_read:lookup(Registry, Key), Message);
+        {invalid, _} ->
+            ok;
+        _NotNow ->
+            Owner = holt_name_owner:find(Registry, Key, ?OWNER_MS),
+            _ = put(?OWNERS, ordsets:add_element(Owner, owners())),
+            send({target, target(Owner, Registry, Key)}, Message)
+    end.
+
+-spec send_to_all([{pid(), Value :: term()}] | holt_nif:invalid(), Message :: term()) -> ok.
+send_to_all({invalid, _}, _Message) -> ok;
+send_to_all(Holders, Message) -> lists:foreach(fun({Pid, _}) -> Pid ! Message end, Holders).
+
+%% A request must not overtake the sender's casts, whichever supervisor has the name by now.
+-spec queued_for(Registry :: atom(), Key :: term()) -> {ok, Owner :: atom()} | none.
+queued_for(Registry, Key) ->
+    queued_for(owners(), Registry, Key).
+
+-spec queued_for(Owners :: [atom()], atom(), Key :: term()) -> {ok, Owner :: atom()} | none.
+queued_for([], _Registry, _Key) ->
+    none;
+queued_for([Owner | Others], Registry, Key) ->
+    case holt_backlog:standing(target(Owner, Registry, Key), self()) of
+        behind -> {ok, Owner};
+        _Clear -> queued_for(Others, Registry, Key)
+    end.
+
+-spec owners() -> ordsets:ordset(atom()).
+owners() ->
+    case get(?OWNERS) of
+        undefined -> [];
+        Owners -> Owners
+    end.
+
+-spec target(Owner :: atom(), Registry :: atom(), Key :: term()) -> holt_target:target().
+target(Owner, Registry, Key) ->
+    {holt_target_process, {named, Owner, Registry, Key}}.
