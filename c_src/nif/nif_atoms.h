@@ -77,6 +77,7 @@
   XX(left)                                                                     \
   XX(link)                                                                     \
   XX(lost)                                                                     \
+  XX(many)                                                                     \
   XX(member)                                                                   \
   XX(member_down)                                                              \
   XX(member_up)                                                                \
@@ -107,6 +108,7 @@
   XX(peer)                                                                     \
   XX(peers)                                                                    \
   XX(pid)                                                                      \
+  XX(pids)                                                                     \
   XX(policy)                                                                   \
   XX(prefix)                                                                   \
   XX(present)                                                                  \
@@ -134,6 +136,7 @@
   XX(seq)                                                                      \
   XX(settle)                                                                   \
   XX(caught_up)                                                                \
+  XX(start)                                                                    \
   XX(written)                                                                  \
   XX(shown)                                                                    \
   XX(sight)                                                                    \

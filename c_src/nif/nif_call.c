@@ -363,6 +363,12 @@ nif_list_answer(const struct nif_list *list, int rv, const char *name,
                                     ? nif_atoms.no_instance
                                     : nif_atoms.no_memory);
   }
+  return nif_list_in_order(list);
+}
+
+ERL_NIF_TERM
+nif_list_in_order(const struct nif_list *list)
+{
   ERL_NIF_TERM in_order;
   (void)enif_make_reverse_list(list->env, list->list, &in_order);
   return nif_entries_answer(list->env, &list->values, in_order);
@@ -475,7 +481,7 @@ nif_tour_process(struct nif_list *list, struct nif_instance *instance,
 }
 
 int
-nif_tour_key(struct nif_list *list, const struct nif_call *call, bool own,
+nif_tour_key(struct nif_list *list, const struct nif_call *call,
              holt_view_fn visit, void *user)
 {
   struct nif_instance *const instance = call->instance;
@@ -483,8 +489,8 @@ nif_tour_key(struct nif_list *list, const struct nif_call *call, bool own,
     return HOLT_ERR_NOT_FOUND;
   }
   struct holt_tour *tour = NULL;
-  const int rv = (own ? holt_tour_start_own : holt_tour_start_key)(
-    instance->replica, holt_key_bytes(&call->key), holt_key_size(&call->key),
-    &tour);
+  const int rv =
+    holt_tour_start_key(instance->replica, holt_key_bytes(&call->key),
+                        holt_key_size(&call->key), &tour);
   return tour_begun(rv, list, instance, tour, visit, user);
 }

@@ -161,15 +161,15 @@ bool nif_list_room(struct nif_list *list, const struct holt_view *view);
  * False: there is no room. */
 bool nif_list_entry(void *list, const struct holt_view *view);
 
-/* Visit the names of a process, or all rows of a key, or, own, those of this
- * member's processes, in slices.  The replica may change between two of them.
- * `claims` includes the names of the process that another one holds.
+/* Visit the names of a process, or all rows of a key, in slices.  The replica
+ * may change between two of them.  `claims` includes the names of the process
+ * that another one holds.
  * 0, NIF_NEEDS_DIRTY, HOLT_ERR_NOT_FOUND (the instance is closed),
  * HOLT_ERR_NOMEM. */
 int nif_tour_process(struct nif_list *list, struct nif_instance *instance,
                      const struct holt_process *process, bool claims,
                      holt_view_fn visit, void *user);
-int nif_tour_key(struct nif_list *list, const struct nif_call *call, bool own,
+int nif_tour_key(struct nif_list *list, const struct nif_call *call,
                  holt_view_fn visit, void *user);
 
 /* The answer after a tour that returned rv: the list, in the order of the
@@ -177,6 +177,9 @@ int nif_tour_key(struct nif_list *list, const struct nif_call *call, bool own,
 ERL_NIF_TERM nif_list_answer(const struct nif_list *list, int rv,
                              const char *name, nif_fn fn, int argc,
                              const ERL_NIF_TERM argv[]);
+
+/* The entries of the list, in the order of the visits. */
+ERL_NIF_TERM nif_list_in_order(const struct nif_list *list);
 
 /* A walk over all that an instance has, of which each call does a part. */
 struct nif_scan {

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "nif_group.h"
 
+#include <string.h>
+
 #include "nif_atoms.h"
 #include "nif_call.h"
 #include "nif_info.h"
 
-/* Rows that are looked at in one go, under the lock for reading. */
-#define ROWS_FEW SLICE_NAMES
+/* What a full slice of values takes of a process's time slice. */
+#define SLICE_PERCENT 3
 
 /*--------------------------------------------------------------------
  * Lists */
@@ -14,11 +16,10 @@
 struct visit {
   struct nif_list list;
   bool pids;
-  size_t left; /* So many more are wanted, */
-  size_t room; /* and may be looked at. */
+  size_t max;
 };
 
-/* Whoever writes to a process need not know whether it is alive. */
+/* A sender need not know whether the process is alive. */
 static bool
 add_pid(struct nif_list *list, const struct holt_view *view)
 {
@@ -29,123 +30,115 @@ add_pid(struct nif_list *list, const struct holt_view *view)
   return true;
 }
 
+/* A value that this call could only copy, or not even that, begins the next. */
 static bool
-list_row(void *user, const struct holt_view *view)
+slice_row(void *user, const struct holt_view *view)
 {
   struct visit *const visit = user;
-  if (visit->left == 0 || visit->room == 0) {
+  struct nif_list *const list = &visit->list;
+  if (list->count == visit->max) {
     return false;
   }
-  visit->room--;
-  struct nif_list *const list = &visit->list;
-  const size_t before = list->count;
-  const bool more =
-    visit->pids ? add_pid(list, view) : nif_list_entry(list, view);
-  visit->left -= list->count - before;
-  return more;
+  if (visit->pids) {
+    return add_pid(list, view);
+  }
+  const size_t terms_size = list->values.terms_size;
+  const bool is_full =
+    list->bytes + view->value_size > CALL_VALUE_BYTES ||
+    (terms_size > 0 && terms_size + view->value_size > CALL_TERM_BYTES);
+  return (list->count == 0 || !is_full) && nif_list_entry(list, view);
 }
 
-static void
-visit_init(struct visit *visit, const struct nif_call *call,
-           const struct nif_rows_wanted *wanted, size_t room)
+ERL_NIF_TERM
+nif_few_rows_answer(struct nif_call *call, bool terms)
 {
-  *visit =
-    (struct visit){ .pids = wanted->pids, .left = wanted->max, .room = room };
-  nif_list_init(&visit->list, call->env, call->instance);
-  visit->list.values.terms = wanted->terms;
-}
-
-/* The rows, if they are few: without a tour, which would need the lock alone.
- * False: they are not, but *count; else *rv is as after a tour. */
-static bool
-list_few(const struct nif_call *call, const struct nif_rows_wanted *wanted,
-         struct visit *visit, size_t *count, int *rv)
-{
+  if (!nif_read_lock(call->instance)) {
+    return nif_call_closed(call);
+  }
   const uint8_t *const key = holt_key_bytes(&call->key);
   const size_t key_size = holt_key_size(&call->key);
   const struct holt_replica *const replica = call->instance->replica;
-  visit_init(visit, call, wanted, ROWS_FEW);
-  if (!nif_read_lock(call->instance)) {
-    *rv = HOLT_ERR_NOT_FOUND;
-    return true;
-  }
-  *count =
-    holt_replica_members(replica, key, key_size, wanted->own, NULL, NULL);
-  const bool few = *count <= ROWS_FEW || wanted->max <= ROWS_FEW;
+  struct nif_list list;
+  nif_list_init(&list, call->env, call->instance);
+  list.values.terms = terms;
+  const bool few = holt_replica_members(replica, key, key_size, false, NULL,
+                                        NULL) <= SLICE_NAMES;
   if (few) {
-    (void)holt_replica_members(replica, key, key_size, wanted->own, list_row,
-                               visit);
+    (void)holt_replica_members(replica, key, key_size, false, nif_list_entry,
+                               &list);
   }
   nif_read_unlock(call->instance);
-  *rv = 0;
-  return few && !visit->list.heavy && (*count <= ROWS_FEW || visit->left == 0);
-}
-
-ERL_NIF_TERM
-nif_rows_answer(struct nif_call *call, const struct nif_rows_wanted *wanted,
-                const char *name, nif_fn fn, int argc,
-                const ERL_NIF_TERM argv[])
-{
-  struct visit visit = { .left = 0 };
-  size_t count = 0;
-  int rv = 0;
-  if (!list_few(call, wanted, &visit, &count, &rv)) {
-    const size_t expected = count < wanted->max ? count : wanted->max;
-    if (expected >= TOUR_NAMES && nif_on_normal_scheduler()) {
-      nif_call_end(call);
-      return nif_go_dirty(call->env, name, fn, argc, argv);
-    }
-    visit_init(&visit, call, wanted, SIZE_MAX);
-    rv = nif_tour_key(&visit.list, call, wanted->own, list_row, &visit);
-  }
   nif_call_end(call);
-  return nif_list_answer(&visit.list, rv, name, fn, argc, argv);
+  return few && !list.heavy ? nif_list_in_order(&list) : nif_atoms.many;
 }
 
-/* all | own. */
+/* start, or the bytes of a slice. */
 static bool
-whose_of(ERL_NIF_TERM term, struct nif_rows_wanted *wanted)
+slice_of(ErlNifEnv *env, ERL_NIF_TERM term, struct holt_slice *slice)
 {
-  wanted->own = term == nif_atoms.own;
-  return wanted->own || term == nif_atoms.all;
+  ErlNifBinary bytes;
+  if (term == nif_atoms.start) {
+    slice->actor = 0;
+    slice->count = 0;
+    return true;
+  }
+  if (enif_inspect_binary(env, term, &bytes) == 0 ||
+      bytes.size != sizeof *slice) {
+    return false;
+  }
+  memcpy(slice, bytes.data, sizeof *slice);
+  return slice->count <= HOLT_LISTING_ROWS;
 }
 
-/* entries(Name, Key, all | own, Max) -> what read/2 answers: at most so many
- * rows; own: of those that this member has registered. */
-ERL_NIF_TERM
-nif_some_entries(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+static ERL_NIF_TERM
+slice_term(ErlNifEnv *env, struct holt_slice *slice)
 {
-  struct nif_rows_wanted wanted = { .terms = true };
+  memset(slice->births + slice->count, 0,
+         (HOLT_LISTING_ROWS - slice->count) * sizeof *slice->births);
+  return nif_binary(env, (const uint8_t *)slice, sizeof *slice);
+}
+
+/* rows(Name, Key, terms | bytes | pids, all | own, Max, start | Slice) ->
+ *     {Rows, Slice | done} | lost | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_rows(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  struct holt_slice slice;
   ErlNifUInt64 max;
-  if (!whose_of(argv[2], &wanted) || enif_get_uint64(env, argv[3], &max) == 0) {
+  const bool own = argv[3] == nif_atoms.own;
+  if ((!own && argv[3] != nif_atoms.all) ||
+      enif_get_uint64(env, argv[4], &max) == 0 ||
+      !slice_of(env, argv[5], &slice)) {
     return enif_make_badarg(env);
   }
   struct nif_call call;
   ERL_NIF_TERM answer;
-  if (!nif_call_begin(&call, env, NIF_NAMES, argc, argv, "entries",
-                      nif_some_entries, &answer)) {
-    return answer;
-  }
-  wanted.max = max < SIZE_MAX ? (size_t)max : SIZE_MAX;
-  return nif_rows_answer(&call, &wanted, "entries", nif_some_entries, argc,
-                         argv);
-}
-
-/* pids(Name, Key, all | own) -> [Pid] | {invalid, Reason}. */
-ERL_NIF_TERM
-nif_pids(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
-{
-  struct nif_rows_wanted wanted = { .pids = true, .max = SIZE_MAX };
-  if (!whose_of(argv[2], &wanted)) {
-    return enif_make_badarg(env);
-  }
-  struct nif_call call;
-  ERL_NIF_TERM answer;
-  if (!nif_call_begin(&call, env, NIF_NAMES, argc, argv, "pids", nif_pids,
+  if (!nif_call_begin(&call, env, NIF_NAMES, argc, argv, "rows", nif_rows,
                       &answer)) {
     return answer;
   }
-  return nif_rows_answer(&call, &wanted, "pids", nif_pids, argc, argv);
+  struct visit visit = { .pids = argv[2] == nif_atoms.pids,
+                         .max = max < SLICE_NAMES ? (size_t)max : SLICE_NAMES };
+  nif_list_init(&visit.list, env, call.instance);
+  visit.list.values.terms = argv[2] == nif_atoms.terms;
+  if (!nif_read_lock(call.instance)) {
+    return nif_call_closed(&call);
+  }
+  const int rv = holt_replica_members_slice(
+    call.instance->replica, holt_key_bytes(&call.key), holt_key_size(&call.key),
+    own, &slice, slice_row, &visit);
+  nif_read_unlock(call.instance);
+  if (rv > 0 && !visit.pids && nif_on_normal_scheduler()) {
+    (void)enif_consume_timeslice(env, SLICE_PERCENT);
+  }
+  nif_call_end(&call);
+  if (visit.list.heavy) {
+    return nif_go_dirty(env, "rows", nif_rows, argc, argv);
+  }
+  return rv < 0 ? nif_atoms.lost
+                : enif_make_tuple2(env, nif_list_in_order(&visit.list),
+                                   rv > 0 ? slice_term(env, &slice)
+                                          : nif_atoms.done);
 }
 
 /*--------------------------------------------------------------------
@@ -197,17 +190,58 @@ nif_one_entry(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
                  &answer)) {
     return answer;
   }
-  const struct nif_rows_wanted wanted = { .terms = true, .max = 1 };
-  struct visit visit;
+  struct nif_list list;
   struct holt_view view;
-  visit_init(&visit, &call, &wanted, 1);
+  nif_list_init(&list, env, call.instance);
+  list.values.terms = true;
   if (find_row(&call, argv[2], &process, &view)) {
-    (void)list_row(&visit, &view);
+    (void)nif_list_entry(&list, &view);
   }
   nif_read_unlock(call.instance);
   nif_call_end(&call);
-  return nif_list_answer(&visit.list, visit.list.heavy ? NIF_NEEDS_DIRTY : 0,
-                         "entry", nif_one_entry, argc, argv);
+  return nif_list_answer(&list, list.heavy ? NIF_NEEDS_DIRTY : 0, "entry",
+                         nif_one_entry, argc, argv);
+}
+
+bool
+nif_visit_few_of(const struct nif_call *call,
+                 const struct holt_process *process, holt_view_fn visit,
+                 void *user)
+{
+  struct holt_view views[SLICE_NAMES];
+  size_t count = holt_replica_member_rows(
+    call->instance->replica, holt_key_bytes(&call->key),
+    holt_key_size(&call->key), process, views, SLICE_NAMES);
+  if (count > SLICE_NAMES) {
+    return false;
+  }
+  while (count > 0 && visit(user, &views[count - 1])) {
+    count--;
+  }
+  return true;
+}
+
+/* rows_of(Name, Key, Pid) -> what read/2 answers, of this process alone; many,
+ * also if keys are unique. */
+ERL_NIF_TERM
+nif_rows_of(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  struct nif_call call;
+  struct nif_process process;
+  ERL_NIF_TERM answer;
+  if (!begin_one(&call, &process, env, argc, argv, "rows_of", nif_rows_of,
+                 &answer)) {
+    return answer;
+  }
+  struct nif_list list;
+  nif_list_init(&list, env, call.instance);
+  list.values.terms = true;
+  const bool few =
+    call.instance->duplicate &&
+    nif_visit_few_of(&call, &process.process, nif_list_entry, &list);
+  nif_read_unlock(call.instance);
+  nif_call_end(&call);
+  return few && !list.heavy ? nif_list_in_order(&list) : nif_atoms.many;
 }
 
 /* has(Name, Key, Pid) -> boolean() | {invalid, Reason}. */

@@ -2,6 +2,9 @@
 /* The many rows of a key: all of them, some, those of this member, or of one
  * process.  Where keys are duplicate.
  *
+ * A large group is read one slice in each call, with the lock for reading, so
+ * that neither a dirty scheduler nor another reader is waited for.
+ *
  * Cost:    what is handed out; rows that nobody wants are not looked at.
  * Threads: as nif_call.h says.
  */
@@ -12,25 +15,19 @@
 
 #include "nif_call.h"
 
-/* Which rows of a key, and what of them. */
-struct nif_rows_wanted {
-  bool terms; /* {Pid, Value}; else {Pid, ValueBin}. */
-  bool pids;  /* Pids alone, dead or alive. */
-  bool own;   /* Of this member's processes. */
-  size_t max;
-};
+/* Ends a call that has begun, and returns the rows of its key, or `many` if
+ * they need more than one slice. */
+ERL_NIF_TERM nif_few_rows_answer(struct nif_call *call, bool terms);
 
-/* The answer of a call that has begun, and ends with this.  Many rows, or a
- * heavy value, on a dirty scheduler, where fn is called by its name. */
-ERL_NIF_TERM nif_rows_answer(struct nif_call *call,
-                             const struct nif_rows_wanted *wanted,
-                             const char *name, nif_fn fn, int argc,
-                             const ERL_NIF_TERM argv[]);
+/* Visits the rows of a process under the call's key, the oldest first, under
+ * the lock.  False: they are more than a slice, and none was visited. */
+bool nif_visit_few_of(const struct nif_call *call,
+                      const struct holt_process *process, holt_view_fn visit,
+                      void *user);
 
 /* Functions of holt_nif. */
-ERL_NIF_TERM nif_some_entries(ErlNifEnv *env, int argc,
-                              const ERL_NIF_TERM argv[]);
-ERL_NIF_TERM nif_pids(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_rows(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_rows_of(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_one_entry(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_has(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_spread(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);

@@ -229,7 +229,7 @@ nif_locate(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
     enif_make_uint64(env, found.birth), enif_make_uint64(env, found.seq));
 }
 
-/* Many entries, or a heavy value, on a dirty scheduler. */
+/* The heavy value of a unique key is read on a dirty scheduler. */
 static ERL_NIF_TERM
 lookup(ErlNifEnv *env, bool terms, const char *name, nif_fn fn, int argc,
        const ERL_NIF_TERM argv[])
@@ -241,8 +241,7 @@ lookup(ErlNifEnv *env, bool terms, const char *name, nif_fn fn, int argc,
     return answer;
   }
   if (call.instance->duplicate) {
-    const struct nif_rows_wanted wanted = { .terms = terms, .max = SIZE_MAX };
-    return nif_rows_answer(&call, &wanted, name, fn, argc, argv);
+    return nif_few_rows_answer(&call, terms);
   }
   if (!nif_read_lock(call.instance)) {
     return nif_call_closed(&call);
@@ -262,7 +261,7 @@ lookup(ErlNifEnv *env, bool terms, const char *name, nif_fn fn, int argc,
                          argc, argv);
 }
 
-/* lookup(Name, Key) -> [{Pid, ValueBin}] | {invalid, Reason}. */
+/* lookup(Name, Key) -> [{Pid, ValueBin}] | many | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_lookup(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
@@ -270,7 +269,7 @@ nif_lookup(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 }
 
 /* read(Name, Key) -> [{Pid, Value}] | {mixed, [{Pid, Value} |
- *     {Pid, ValueBin, encoded}]} | {invalid, Reason}. */
+ *     {Pid, ValueBin, encoded}]} | many | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_read(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
@@ -336,6 +335,24 @@ list_entry(void *user, const struct holt_view *view)
   return true;
 }
 
+/* A process with more than a slice of rows under the key has all its rows
+ * visited. */
+static int
+list_duplicates(const struct nif_call *call, const struct holt_process *process,
+                struct entries *entries)
+{
+  if (!nif_read_lock(call->instance)) {
+    return HOLT_ERR_NOT_FOUND;
+  }
+  const bool few = nif_visit_few_of(call, process, list_entry, entries);
+  nif_read_unlock(call->instance);
+  if (few) {
+    return entries->list.heavy ? NIF_NEEDS_DIRTY : 0;
+  }
+  return nif_tour_process(&entries->list, call->instance, process, false,
+                          list_entry, entries);
+}
+
 /* entries(Name, Key, Pid) -> [{ValueBin, Birth, Seq}] | {invalid, Reason}.
  *
  * Of duplicate keys there are more rows of the key than of the process, of
@@ -357,11 +374,9 @@ nif_entries(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   }
   struct entries entries = { .key = &call.key, .host = nif_host_of(&pid) };
   nif_list_init(&entries.list, env, call.instance);
-  const int rv =
-    call.instance->duplicate
-      ? nif_tour_process(&entries.list, call.instance, &process.process, false,
-                         list_entry, &entries)
-      : nif_tour_key(&entries.list, &call, false, list_entry, &entries);
+  const int rv = call.instance->duplicate
+                   ? list_duplicates(&call, &process.process, &entries)
+                   : nif_tour_key(&entries.list, &call, list_entry, &entries);
   nif_call_end(&call);
   return nif_list_answer(&entries.list, rv, "entries", nif_entries, argc, argv);
 }

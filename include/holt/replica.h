@@ -309,6 +309,34 @@ HOLT_API size_t holt_replica_members(const struct holt_replica *replica,
                                      const uint8_t *key, size_t key_size,
                                      bool own, holt_view_fn visit, void *user);
 
+/* The rows that one slice of a listing has passed.  It refers to nothing in the
+ * replica, so a listing may pause for any time, and needs no end. */
+#define HOLT_LISTING_ROWS 64u
+struct holt_slice {
+  uint64_t actor;     /* Whose rows are being listed; 0 at the start. */
+  uint64_t birth_max; /* Its younger rows have come since, and are left out. */
+  uint32_t is_first;  /* No earlier slice has passed a row of that actor. */
+  uint32_t count;
+  uint64_t births[HOLT_LISTING_ROWS];
+};
+
+/* Visit the same rows as holt_replica_members(), one slice in each call.  The
+ * first call takes a zeroed slice, and each later one the slice before it.
+ * false ends the slice before that row.  A row that stays throughout is visited
+ * once.  Returns 1 if more may follow, 0 at the end, or HOLT_ERR_NOT_FOUND if
+ * all rows of the given slice have gone: then go on from the one before it. */
+HOLT_API int holt_replica_members_slice(const struct holt_replica *replica,
+                                        const uint8_t *key, size_t key_size,
+                                        bool own, struct holt_slice *slice,
+                                        holt_view_fn visit, void *user);
+
+/* Duplicate keys: the visible rows of a process under this key, the one written
+ * last first.  Returns how many, or max + 1 if it has more than max. */
+HOLT_API size_t holt_replica_member_rows(const struct holt_replica *replica,
+                                         const uint8_t *key, size_t key_size,
+                                         const struct holt_process *process,
+                                         struct holt_view *views, size_t max);
+
 /* Visit the members that have rows shown under this key, each with how many it
  * has; own: it is this one.  O(members that have the key). */
 typedef void (*holt_spread_fn)(void *user, const struct holt_member *member,

@@ -36,10 +36,10 @@
     count_node/2,
     next/3,
     explain/2,
-    entries/4,
+    rows/6,
     entry/3,
     has/3,
-    pids/3,
+    rows_of/3,
     spread/2,
     members/1,
     reached/3,
@@ -333,12 +333,13 @@ reap(_Name, _Dead) -> erlang:nif_error(not_loaded).
 -spec whereis(Name :: atom(), Key :: term()) -> pid() | undefined | invalid().
 whereis(_Name, _Key) -> erlang:nif_error(not_loaded).
 
--spec lookup(Name :: atom(), Key :: term()) -> [{pid(), Value :: binary()}] | invalid().
+%% @doc Returns the entries of a key, or `many' if they need {@link rows/6}.
+-spec lookup(Name :: atom(), Key :: term()) -> [{pid(), Value :: binary()}] | many | invalid().
 lookup(_Name, _Key) -> erlang:nif_error(not_loaded).
 
 %% @doc The same with the values as terms.
 -spec read(Name :: atom(), Key :: term()) ->
-    decoded({pid(), Value :: term()}, {pid(), Value :: binary(), encoded}) | invalid().
+    decoded({pid(), Value :: term()}, {pid(), Value :: binary(), encoded}) | many | invalid().
 read(_Name, _Key) -> erlang:nif_error(not_loaded).
 
 %% @doc Who has a unique key, and by which registration?
@@ -407,10 +408,21 @@ next(_Name, _Cursor, _Filter) -> erlang:nif_error(not_loaded).
 -spec explain(Name :: atom(), Key :: term()) -> [explained()] | invalid().
 explain(_Name, _Key) -> erlang:nif_error(not_loaded).
 
-%% @doc At most Max entries of a duplicate key, or of those that this member has registered.
--spec entries(Name :: atom(), Key :: term(), all | own, Max :: non_neg_integer()) ->
-    decoded({pid(), Value :: term()}, {pid(), Value :: binary(), encoded}) | invalid().
-entries(_Name, _Key, _Whose, _Max) -> erlang:nif_error(not_loaded).
+%% @doc Returns at most `Max' entries of a duplicate key, or of those that this member has
+%% registered, after those of a slice.  `lost': all entries of that slice have gone, so go on from
+%% the slice before it.  `pids' includes the processes that have just exited.
+-spec rows(atom(), Key :: term(), terms | bytes | pids, all | own, Max, start | Slice) ->
+    {[pid()] | decoded({pid(), term()}, {pid(), binary(), encoded}), Slice | done}
+    | lost
+    | invalid()
+when
+    Max :: non_neg_integer(), Slice :: binary().
+rows(_Name, _Key, _What, _Whose, _Max, _Slice) -> erlang:nif_error(not_loaded).
+
+%% @doc Returns a process's entries of a duplicate key, or `many' if they need {@link read/2}.
+-spec rows_of(Name :: atom(), Key :: term(), pid()) ->
+    decoded({pid(), Value :: term()}, {pid(), Value :: binary(), encoded}) | many | invalid().
+rows_of(_Name, _Key, _Pid) -> erlang:nif_error(not_loaded).
 
 %% @doc The entry of a duplicate key that a process of any node has; the youngest of several.
 -spec entry(Name :: atom(), Key :: term(), pid()) ->
@@ -420,10 +432,6 @@ entry(_Name, _Key, _Pid) -> erlang:nif_error(not_loaded).
 %% @doc Has this process of any node a duplicate key?
 -spec has(Name :: atom(), Key :: term(), pid()) -> boolean() | invalid().
 has(_Name, _Key, _Pid) -> erlang:nif_error(not_loaded).
-
-%% @doc The processes that have a duplicate key, those included that have just ended.
--spec pids(Name :: atom(), Key :: term(), all | own) -> [pid()] | invalid().
-pids(_Name, _Key, _Whose) -> erlang:nif_error(not_loaded).
 
 %% @doc The members that have registered entries of a duplicate key, and how many.
 -spec spread(Name :: atom(), Key :: term()) ->

@@ -14,10 +14,13 @@
 %% What comes or goes while somebody reads may be there or not.
 -module(holt_read).
 
--export([lookup/2, some/4, one/3, fold/4, list/2]).
+-export([lookup/2, encoded/2, pids/3, some/4, one/3, values/3, fold/4, list/2]).
 -export([match/4, count_match/4, matching/3, select/2, count_select/2]).
 %% Of a map
 -export([entry/2, pairs/1, fold_pairs/3]).
+
+%% More entries than any key has.
+-define(ALL, (1 bsl 40)).
 
 -record(spec, {
     compiled :: ets:comp_match_spec(),
@@ -36,17 +39,42 @@
 lookup(Name, Key) ->
     case holt_nif:read(Name, Key) of
         {mixed, Found} -> decode(Name, Found);
+        many -> rows(Name, Key, terms, all, ?ALL);
         Other -> Other
+    end.
+
+%% @doc Returns the same entries, with their values as they are stored.
+-spec encoded(atom(), Key :: term()) -> [{pid(), Value :: binary()}] | invalid().
+encoded(Name, Key) ->
+    case holt_nif:lookup(Name, Key) of
+        many -> rows(Name, Key, bytes, all, ?ALL);
+        Other -> Other
+    end.
+
+%% @doc Returns the processes that have a duplicate key, including those that have just exited.
+-spec pids(atom(), Key :: term(), all | own) -> [pid()] | invalid().
+pids(Name, Key, Whose) ->
+    rows(Name, Key, pids, Whose, ?ALL).
+
+%% @doc Returns the values of one process under a key.
+-spec values(atom(), Key :: term(), pid()) -> [Value :: term()] | invalid().
+values(Name, Key, Pid) ->
+    Entries =
+        case holt_nif:rows_of(Name, Key, Pid) of
+            {mixed, Found} -> decode(Name, Found);
+            many -> lookup(Name, Key);
+            Other -> Other
+        end,
+    case Entries of
+        {invalid, Cause} -> {invalid, Cause};
+        _ -> [Value || {Holder, Value} <- Entries, Holder =:= Pid]
     end.
 
 %% @doc At most Max of those who have a duplicate key, all or those of this member.
 -spec some(atom(), Key :: term(), all | own, Max :: non_neg_integer()) ->
     [{pid(), Value :: term()}] | invalid().
 some(Name, Key, Whose, Max) ->
-    case holt_nif:entries(Name, Key, Whose, Max) of
-        {mixed, Found} -> decode(Name, Found);
-        Other -> Other
-    end.
+    rows(Name, Key, terms, Whose, Max).
 
 %% @doc This process, if it has a duplicate key.
 -spec one(atom(), Key :: term(), pid()) -> [{pid(), Value :: term()}] | invalid().
@@ -140,6 +168,30 @@ fold_pairs(Name, Fun, Acc) ->
 %%--------------------------------------------------------------------
 %% Internal
 
+-spec rows(atom(), Key :: term(), terms | bytes | pids, all | own, Max :: non_neg_integer()) ->
+    [term()] | invalid().
+rows(Name, Key, What, Whose, Max) ->
+    Read = fun(Left, Slice) ->
+        decoded(Name, holt_nif:rows(Name, Key, What, Whose, Left, Slice))
+    end,
+    read_rows(Read, Max, [start], []).
+
+%% Both lists have the latest first.  A slice marks a place only while one of its rows is left.
+-spec read_rows(Read, Max :: non_neg_integer(), Slices, Parts :: [[term()]]) -> [term()] | invalid()
+when
+    Read :: fun((non_neg_integer(), start | binary()) -> term()), Slices :: [start | binary()].
+read_rows(Read, Max, [Slice | Earlier] = Slices, Parts) ->
+    case Read(Max, Slice) of
+        {invalid, Cause} ->
+            {invalid, Cause};
+        lost ->
+            read_rows(Read, Max, Earlier, Parts);
+        {Rows, Next} when Next =:= done; length(Rows) =:= Max ->
+            lists:foldl(fun erlang:'++'/2, Rows, Parts);
+        {Rows, Next} ->
+            read_rows(Read, Max - length(Rows), [Next | Slices], [Rows | Parts])
+    end.
+
 %% Slice by slice, as the native code gives them from a cursor on.
 -type next() :: fun((Cursor :: non_neg_integer()) -> slice([tuple()])).
 -type slice(Entries) :: {Entries, pos_integer() | done} | invalid().
@@ -193,7 +245,7 @@ entries(Name, Key, #spec{reads_values = ReadsValues}) ->
     Result =
         case ReadsValues of
             true -> lookup(Name, Key);
-            false -> holt_nif:lookup(Name, Key)
+            false -> encoded(Name, Key)
         end,
     case Result of
         {invalid, _} -> [];
@@ -222,7 +274,7 @@ spec(Terms) ->
 answer({ok, Result}) -> Result;
 answer(Invalid) -> Invalid.
 
--spec decoded(atom(), slice([term()] | {mixed, [tuple()]})) -> slice([term()]).
+-spec decoded(atom(), {[term()] | {mixed, [tuple()]}, Next} | Other) -> {[term()], Next} | Other.
 decoded(Name, {{mixed, Entries}, Next}) -> {decode(Name, Entries), Next};
 decoded(_Name, Slice) -> Slice.
 

@@ -233,6 +233,53 @@ holt__owner_leave(struct holt_rows *rows, struct holt_actor *actor,
   }
 }
 
+/* A process and a key, as the rows have them. */
+struct member {
+  uint32_t slot;
+  uint32_t id;
+  uint32_t serial;
+  uint32_t key_hash;
+  const uint8_t *key;
+  size_t key_size;
+};
+
+/* The first row of the member in a chain of the index, from ref on. */
+static uint32_t
+member_in_chain(const struct holt_rows *rows, uint32_t ref,
+                const struct member *member)
+{
+  while (ref != 0) {
+    const struct holt_row *const row = holt_row_at(rows, ref);
+    if (row->id == member->id && row->serial == member->serial &&
+        holt__row_slot(row) == member->slot) {
+      const uint32_t *const links = holt__row_key_links(rows, row);
+      if (links[HOLT_LINK_HASH] == member->key_hash &&
+          links[HOLT_LINK_KEY_SIZE] == member->key_size &&
+          memcmp(links + 3, member->key, member->key_size) == 0) {
+        return ref;
+      }
+    }
+    ref = holt__member_link_at(rows, ref)->next;
+  }
+  return 0;
+}
+
+uint32_t
+holt_rows_member_next(const struct holt_rows *rows, uint32_t ref,
+                      const uint8_t *key, size_t key_size)
+{
+  const struct holt_row *const row = holt_row_at(rows, ref);
+  const struct member member = {
+    .slot = holt__row_slot(row),
+    .id = row->id,
+    .serial = row->serial,
+    .key_hash = holt__row_key_links(rows, row)[HOLT_LINK_HASH],
+    .key = key,
+    .key_size = key_size,
+  };
+  return member_in_chain(rows, holt__member_link_at(rows, ref)->next, &member);
+}
+
 uint32_t
 holt_rows_member(const struct holt_rows *rows, const uint8_t *key,
                  size_t key_size, const struct holt_actor *actor, uint32_t id,
@@ -247,20 +294,8 @@ holt_rows_member(const struct holt_rows *rows, const uint8_t *key,
     }
   }
   const uint32_t hash = holt__key_hash(rows, key, key_size);
-  uint32_t ref = holt_index_chain(
+  const struct member member = { actor->slot, id, serial, hash, key, key_size };
+  const uint32_t first = holt_index_chain(
     &rows->members, member_hash(rows, hash, actor->slot, id, serial));
-  while (ref != 0) {
-    const struct holt_row *const row = holt_row_at(rows, ref);
-    if (row->id == id && row->serial == serial &&
-        holt__row_slot(row) == actor->slot) {
-      const uint32_t *const links = holt__row_key_links(rows, row);
-      if (links[HOLT_LINK_HASH] == hash &&
-          links[HOLT_LINK_KEY_SIZE] == key_size &&
-          memcmp(links + 3, key, key_size) == 0) {
-        return ref;
-      }
-    }
-    ref = holt__member_link_at(rows, ref)->next;
-  }
-  return 0;
+  return member_in_chain(rows, first, &member);
 }

@@ -443,6 +443,10 @@ uint32_t holt_rows_member(const struct holt_rows *rows, const uint8_t *key,
                           size_t key_size, const struct holt_actor *actor,
                           uint32_t id, uint32_t serial);
 
+/* The row that the same process has written before this one, or 0. */
+uint32_t holt_rows_member_next(const struct holt_rows *rows, uint32_t ref,
+                               const uint8_t *key, size_t key_size);
+
 /* Rows of the key whose actors are shown; with an actor: its rows, if shown.
  * O(actors that have the key).  Rows of processes that have just died count
  * until they are removed. */

@@ -11,10 +11,10 @@
 %% There is no state here: who reads knows how far it is.
 -module(holt_events_log).
 
--export([open/1, actor/1, head/1, read/2, read/3, read_to/3, rows/3]).
+-export([open/1, actor/1, head/1, read/2, read/3, read_to/3, rows/3, rewind/3]).
 -export([event/2, initial/2, missed/0, of_group/1, batch_max/0]).
 
--export_type([chunk/0, place/0]).
+-export_type([chunk/0, place/0, row/0]).
 
 %% Changes read at once, and so events in a message, at most.
 -define(BATCH_MAX, 500).
@@ -81,31 +81,19 @@ read(Name, From, Max) ->
         {missed, _Oldest, To} -> {missed, To}
     end.
 
-%% @doc All that is before this place, and which keys it is about.
--spec read_to(Name :: atom(), place(), Head :: place()) -> {[chunk()], #{Key :: term() => []}}.
+%% @doc Returns all chunks before a place.
+-spec read_to(Name :: atom(), place(), Head :: place()) -> [chunk()].
 read_to(Name, From, Head) ->
-    read_to(Name, From, Head, [], #{}).
-
--spec read_to(atom(), place(), place(), [chunk()], #{term() => []}) ->
-    {[chunk()], #{term() => []}}.
-read_to(_Name, From, Head, Chunks, Keys) when From >= Head ->
-    {lists:reverse(Chunks), Keys};
-read_to(Name, From, Head, Chunks, Keys) ->
-    case read(Name, From) of
-        none ->
-            {lists:reverse(Chunks), Keys};
-        {missed, To} ->
-            read_to(Name, To, Head, [{missed, To} | Chunks], Keys);
-        {Changes, To} ->
-            More = maps:from_list([{element(3, C), []} || C <- Changes, tuple_size(C) =:= 6]),
-            read_to(Name, To, Head, [{Changes, To} | Chunks], maps:merge(Keys, More))
+    case From < Head andalso read(Name, From) of
+        {_, To} = Chunk -> [Chunk | read_to(Name, To, Head)];
+        _ -> []
     end.
 
 %%--------------------------------------------------------------------
 %% Existing rows
 
 %% A name, or an entry of a map, which nobody has.
--type row() :: {Key :: term(), pid() | undefined, Value :: binary()}.
+-type row() :: {Key :: term(), pid() | undefined, Value :: term()}.
 
 %% @doc A slice of the rows, and the cursor of the next one.
 -spec rows(Name :: atom(), holt_events:filter(), Cursor :: non_neg_integer()) ->
@@ -119,18 +107,21 @@ rows(Name, Filter, Cursor) ->
 -spec names(atom(), holt_events:filter(), non_neg_integer()) ->
     {[row()], pos_integer() | done} | holt_nif:invalid().
 names(Name, {key, Key}, 0) ->
-    case holt_nif:lookup(Name, Key) of
+    case holt_read:lookup(Name, Key) of
         {invalid, Cause} -> {invalid, Cause};
         Rows -> {[{Key, Pid, Value} || {Pid, Value} <- Rows], done}
     end;
 names(Name, Filter, Cursor) ->
-    holt_nif:next(Name, Cursor, Filter).
+    case holt_nif:next(Name, Cursor, Filter) of
+        {invalid, Cause} -> {invalid, Cause};
+        {Rows, Next} -> {[decode(Name, Row) || Row <- Rows], Next}
+    end.
 
 -spec entries(atom(), holt_events:filter(), non_neg_integer()) ->
     {[row()], pos_integer() | done} | holt_nif:invalid().
 entries(Name, {key, Key}, 0) ->
     case holt_read:entry(Name, Key) of
-        {ok, Value} -> {[{Key, undefined, holt_value:encode(Value)}], done};
+        {ok, Value} -> {[{Key, undefined, Value}], done};
         error -> {[], done};
         Invalid -> Invalid
     end;
@@ -140,8 +131,42 @@ entries(Name, Filter, Cursor) ->
             {invalid, Cause};
         {Pairs, Next} ->
             Wanted = [Pair || {Key, _} = Pair <- Pairs, holt_routes:is_for(Key, Filter)],
-            {[{Key, undefined, Value} || {Key, Value} <- Wanted], Next}
+            {[decode(Name, {Key, undefined, Value}) || {Key, Value} <- Wanted], Next}
     end.
+
+-spec decode(atom(), {Key :: term(), pid() | undefined, binary()}) -> row().
+decode(Name, {Key, Pid, Binary}) ->
+    {Key, Pid, holt_value:decode(Name, Binary)}.
+
+%% @doc Returns the rows of a slice as they were before these changes, each of which may have come
+%% before or after the read.
+%%
+%% A row that no change names was there throughout.  For the others, the first change that names
+%% them says whether they were there.  A row is known by its value too, because a process may have
+%% several under a duplicate key.
+-spec rewind(Name :: atom(), [row()], [holt_nif:change()]) -> [row()].
+rewind(_Name, Rows, []) ->
+    Rows;
+rewind(Name, Rows, Changes) ->
+    Holders = maps:from_keys([{Key, Pid} || {Key, Pid, _} <- Rows], []),
+    Mentions = [
+        {decode(Name, Row), WasThere}
+     || Change <- Changes,
+        {{Key, Pid, _} = Row, WasThere} <- mentions(Change),
+        is_map_key({Key, Pid}, Holders)
+    ],
+    First = maps:from_list(lists:reverse(Mentions)),
+    [Row || Row <- Rows, not is_map_key(Row, First)] ++ [Row || {Row, true} <- maps:to_list(First)].
+
+-spec mentions(holt_nif:change()) -> [{Encoded :: row(), WasThere :: boolean()}].
+mentions({unregistered, _Reason, Key, Pid, Value, _Before}) ->
+    [{{Key, Pid, Value}, true}];
+mentions({_Type, _Reason, Key, Pid, Value, none}) ->
+    [{{Key, Pid, Value}, false}];
+mentions({_Type, _Reason, Key, Pid, Value, {Former, Before}}) ->
+    [{{Key, Former, Before}, true}, {{Key, Pid, Value}, false}];
+mentions(_OfMember) ->
+    [].
 
 %%--------------------------------------------------------------------
 %% Events
@@ -176,11 +201,12 @@ event(_Name, {Type, Member, _Actor, Count}) ->
     #{type => Type, member => Member, count => Count}.
 
 %% @doc What is told of a row that there was already.
--spec initial(Name :: atom(), row()) -> holt_events:event().
-initial(Name, {Key, undefined, Binary}) ->
-    #{type => put, key => Key, value => holt_value:decode(Name, Binary), initial => true};
-initial(Name, {Key, Pid, Binary}) ->
-    Value = holt_value:decode(Name, Binary),
+-spec initial(Kind :: atom(), row()) -> holt_events:event().
+initial(groups, {Group, Pid, Meta}) ->
+    #{type => joined, group => Group, pid => Pid, meta => Meta, initial => true};
+initial(_Kind, {Key, undefined, Value}) ->
+    #{type => put, key => Key, value => Value, initial => true};
+initial(_Kind, {Key, Pid, Value}) ->
     #{type => registered, key => Key, pid => Pid, value => Value, initial => true}.
 
 %% @doc What is told instead of what cannot be told.
@@ -191,8 +217,15 @@ missed() ->
 %% @doc An event as those know it who follow groups.
 -spec of_group(holt_events:event()) -> holt_events:event().
 of_group(#{type := Type, key := Key, pid := Pid, value := Value} = Event) ->
-    Others = maps:with([previous, reason, initial], Event),
-    Others#{type => in_group(Type), group => Key, pid => Pid, meta => Value};
+    #{previous := Previous, reason := Reason} = Event,
+    #{
+        type => in_group(Type),
+        group => Key,
+        pid => Pid,
+        meta => Value,
+        previous => Previous,
+        reason => Reason
+    };
 of_group(Event) ->
     Event.
 

@@ -69,8 +69,9 @@ handle_cast(_Message, Data) ->
 
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
-handle_info({holt, Ref, _Token, Events}, #data{ref = Ref, copy = Copy} = Data) ->
-    {noreply, holt_subscriber_copy:fold(fun notify/2, Data, Events, Copy)};
+handle_info({holt, Ref, Token, Events}, #data{ref = Ref, copy = Before} = Data) ->
+    {Notified, Copy} = holt_subscriber_copy:follow(fun notify/2, Data, Events, Token, Before),
+    {noreply, Notified#data{copy = Copy}};
 handle_info({exit_after, Loser, Reason}, Data) ->
     true = exit(Loser, Reason),
     {noreply, Data};

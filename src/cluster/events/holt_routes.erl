@@ -4,7 +4,7 @@
 %% native code.
 %%
 %% ```
-%%   change of key K --> all                    one list, made once for all of them
+%%   change of key K --> all                    one list for each filter, whoever has it
 %%                   --> keys #{K := ...}       one look-up, however many keys are watched
 %%                   --> prefixes #{P := ...}   one look-up for each length a prefix has
 %%   member up, down --> everybody
@@ -55,17 +55,21 @@ remove(Id, #routes{filters = Filters} = Routes) ->
         error -> Routes
     end.
 
-%% @doc What each has to be told of some changes, in their order: the list of all those that
-%% want everything, who they are, and the lists of the others.  Make is asked once for each
-%% change that interests anybody.
+%% @doc Returns the ids that have one filter with their events in order, for each filter that has
+%% any.  `Make' is called once for each change that some filter selects.
 -spec collect([holt_nif:change()], fun((holt_nif:change()) -> Event), routes()) ->
-    {[Event], [id()], [{id(), [Event]}]}.
-collect(Changes, Make, #routes{all = All} = Routes) ->
-    {Common, Own} = lists:foldl(
-        fun(Change, Acc) -> collect_one(Change, Make, Routes, Acc) end, {[], #{}}, Changes
-    ),
-    Others = [{Id, lists:reverse(Events)} || {Id, Events} <- maps:to_list(Own)],
-    {lists:reverse(Common), maps:keys(All), Others}.
+    [{[id(), ...], [Event, ...]}].
+collect(Changes, Make, Routes) ->
+    Collect = fun(Change, ByFilter) ->
+        case interested(key(Change), Routes) of
+            [] -> ByFilter;
+            Filters -> append(Filters, Make(Change), ByFilter)
+        end
+    end,
+    [
+        {maps:keys(ids(Filter, Routes)), lists:reverse(Events)}
+     || {Filter, Events} <- maps:to_list(lists:foldl(Collect, #{}, Changes))
+    ].
 
 %% @doc What one with this filter has to be told.
 -spec select([holt_nif:change()], fun((holt_nif:change()) -> Event), filter()) -> [Event].
@@ -80,42 +84,25 @@ is_for(Key, Filter) ->
 %%--------------------------------------------------------------------
 %% Internal
 
--spec collect_one(holt_nif:change(), fun(), routes(), {[term()], #{id() => [term()]}}) ->
-    {[term()], #{id() => [term()]}}.
-collect_one(Change, Make, #routes{all = All} = Routes, {Common, Own} = Acc) ->
-    case {map_size(All), interested(key(Change), Routes)} of
-        {0, []} ->
-            Acc;
-        {0, Ids} ->
-            {Common, append(Ids, Make(Change), Own)};
-        {_, Ids} ->
-            Event = Make(Change),
-            {[Event | Common], append(Ids, Event, Own)}
-    end.
+-spec append([filter()], Event, ByFilter) -> ByFilter when ByFilter :: #{filter() => [Event]}.
+append(Filters, Event, ByFilter) ->
+    Add = fun(Filter, Acc) -> Acc#{Filter => [Event | maps:get(Filter, Acc, [])]} end,
+    lists:foldl(Add, ByFilter, Filters).
 
--spec append([id()], term(), #{id() => [term()]}) -> #{id() => [term()]}.
-append(Ids, Event, Own) ->
-    lists:foldl(
-        fun(Id, Acc) -> Acc#{Id => [Event | maps:get(Id, Acc, [])]} end, Own, Ids
-    ).
+-spec interested(everybody | {key, term()}, routes()) -> [filter()].
+interested(everybody, #routes{filters = Filters}) ->
+    lists:uniq(maps:values(Filters));
+interested({key, Key}, #routes{lengths = Lengths} = Routes) ->
+    Prefixes = [
+        {prefix, binary:part(Key, 0, Length)}
+     || is_binary(Key), Length <- maps:keys(Lengths), Length =< byte_size(Key)
+    ],
+    [Filter || Filter <- [all, {key, Key} | Prefixes], map_size(ids(Filter, Routes)) > 0].
 
-%% Those that do not want everything.
--spec interested(everybody | {key, term()}, routes()) -> [id()].
-interested(everybody, #routes{filters = Filters, all = All}) ->
-    maps:keys(maps:without(maps:keys(All), Filters));
-interested({key, Key}, #routes{keys = Keys} = Routes) ->
-    maps:keys(maps:get(Key, Keys, #{})) ++ of_prefixes(Key, Routes).
-
--spec of_prefixes(term(), routes()) -> [id()].
-of_prefixes(Key, #routes{prefixes = Prefixes, lengths = Lengths}) when
-    is_binary(Key), map_size(Lengths) > 0
-->
-    lists:append([
-        maps:keys(maps:get(binary:part(Key, 0, Length), Prefixes, #{}))
-     || Length <- maps:keys(Lengths), Length =< byte_size(Key)
-    ]);
-of_prefixes(_Key, _Routes) ->
-    [].
+-spec ids(filter(), routes()) -> ids().
+ids(all, #routes{all = All}) -> All;
+ids({key, Key}, #routes{keys = Keys}) -> maps:get(Key, Keys, #{});
+ids({prefix, Prefix}, #routes{prefixes = Prefixes}) -> maps:get(Prefix, Prefixes, #{}).
 
 -spec key(holt_nif:change()) -> everybody | {key, term()}.
 key({_Type, _Reason, Key, _Pid, _Value, _Before}) -> {key, Key};

@@ -11,11 +11,11 @@
 %% '''
 %%
 %% A comparison is ahead of the events that are still queued.  Those then change nothing, or lead
-%% through earlier states to the same rows.  Only with duplicate keys, where a process may have the
-%% same row twice, does a queued registration count again.
+%% through earlier states to the same rows.  With duplicate keys a process may have the same row
+%% twice, so while the copy is ahead, only the replica can tell whether a known row counts again.
 -module(holt_subscriber_copy).
 
--export([new/2, changes/2, fold/4]).
+-export([new/2, changes/2, fold/4, follow/5]).
 
 -export_type([copy/0, change/0, reason/0]).
 
@@ -23,7 +23,9 @@
     name :: atom(),
     kind :: kind(),
     %% {slot(), [row()]}
-    table :: ets:table()
+    table :: ets:table(),
+    %% It has read the replica since it last had all events.
+    is_ahead = false :: boolean()
 }).
 
 -opaque copy() :: #copy{}.
@@ -58,6 +60,16 @@ changes(Events, Copy) ->
 -spec fold(fun((change(), Acc) -> Acc), Acc, [holt_events:event()], copy()) -> Acc.
 fold(Fun, Acc, Events, Copy) ->
     lists:foldl(fun(Event, A) -> event(Event, Fun, A, Copy) end, Acc, Events).
+
+%% @doc Does as {@link fold/4} with the events of a message, and returns the copy for the next one.
+%% Duplicate keys need this.
+-spec follow(Fun, Acc, [holt_events:event()], holt_events:token(), copy()) -> {Acc, copy()} when
+    Fun :: fun((change(), Acc) -> Acc).
+follow(Fun, Acc, Events, {_Epoch, Place}, #copy{name = Name, is_ahead = WasAhead} = Before) ->
+    IsAhead = WasAhead orelse lists:any(fun(Event) -> not is_map_key(key, Event) end, Events),
+    Copy = Before#copy{is_ahead = IsAhead},
+    Result = fold(Fun, Acc, Events, Copy),
+    {Result, Copy#copy{is_ahead = IsAhead andalso holt_events_log:head(Name) =/= {ok, Place}}}.
 
 -spec event(holt_events:event(), fun((change(), Acc) -> Acc), Acc, copy()) -> Acc.
 event(#{type := missed}, Fun, Acc, Copy) ->
@@ -103,9 +115,20 @@ apply_event(_Event, Slot, Row, Reason, Copy) ->
 -spec add(slot(), row(), reason(), copy()) -> [change()].
 add(Slot, Row, Reason, #copy{kind = Kind} = Copy) ->
     case rows(Slot, Copy) of
-        Known when Kind =:= duplicate -> replace(Slot, Known, [], [Row], Reason, Copy);
-        [Row] -> [];
-        Known -> replace(Slot, Known, Known, [Row], Reason, Copy)
+        Known when Kind =:= duplicate ->
+            replace(Slot, Known, [], [Row || is_new(Slot, Row, Known, Copy)], Reason, Copy);
+        [Row] ->
+            [];
+        Known ->
+            replace(Slot, Known, Known, [Row], Reason, Copy)
+    end.
+
+-spec is_new(Key :: term(), row(), Known :: [row()], copy()) -> boolean().
+is_new(Key, {Pid, Value} = Row, Known, #copy{name = Name, is_ahead = IsAhead}) ->
+    case IsAhead andalso lists:member(Row, Known) andalso holt_read:values(Name, Key, Pid) of
+        false -> true;
+        {invalid, _} -> false;
+        Values -> lists:member(Value, Values -- [Old || {Holder, Old} <- Known, Holder =:= Pid])
     end.
 
 %% The copy may be ahead, with another value.  Only with duplicate keys is that another row.
@@ -190,10 +213,20 @@ fold_replica(Is, Visit, Acc, #copy{name = Name, kind = {group, Groups, What}} = 
         all ->
             unless_closed(holt_read:fold(Name, What, Each, Acc), Acc);
         {key, Key} ->
-            lists:foldr(Each, Acc, [{Key, Pid, Meta} || {Pid, Meta} <- lookup(Name, Key, [])])
+            Add = fun({Pid, Meta}, A) -> Each({Key, Pid, Meta}, A) end,
+            lists:foldr(Add, Acc, members(Name, Key, What))
     end;
 fold_replica(Is, Visit, Acc, Copy) ->
     fold_names(0, Is, Visit, Acc, Copy).
+
+-spec members(Name :: atom(), Group :: term(), terms | bare) -> [row()].
+members(Name, Group, terms) ->
+    lookup(Name, Group, []);
+members(Name, Group, bare) ->
+    case holt_read:encoded(Name, Group) of
+        {invalid, _} -> [];
+        Rows -> Rows
+    end.
 
 %% If the copy has a selected row of a key, that key has been compared.
 -spec fold_names(Cursor :: non_neg_integer() | done, filter(), visit(Acc), Acc, copy()) -> Acc.

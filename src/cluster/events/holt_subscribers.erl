@@ -12,7 +12,8 @@
 %% <dl>
 %% <dt>Position</dt>
 %% <dd>How far the log has been told, to all subscribers alike; it is the token of each
-%%     message.  Who has not been told all existing rows has a cursor, too.</dd>
+%%     message.  Who has not been told all existing rows has a cursor, too, and its tokens are of no
+%%     epoch: to resume from one would leave the other rows out.</dd>
 %% <dt>Slow</dt>
 %% <dd>is who has more messages in its mailbox than `subscriber_messages_max': nothing is sent to
 %%     it until at most half as many are left.  A mailbox is looked at after so many events,
@@ -24,7 +25,7 @@
 %% </dl>
 %%
 %% This reads no log; {@link holt_telling} does.  It sends itself, the events process, `look_again'
-%% when the mailboxes of slow ones are due, and gets for each subscriber that has ended the
+%% when the full mailboxes are due, and gets for each subscriber that has ended the
 %% message of its monitor, tagged `{holt_subscriber, Id}'.
 -module(holt_subscribers).
 
@@ -38,12 +39,13 @@
 %% Existing rows
 -export([begin_rows/2, rows_due/2, rows_told/4]).
 %% Slow subscribers
--export([is_slow/2, ready/1, take_in/2, queue_length/1]).
+-export([is_slow/2, await_room/2, ready/1, take_in/2, queue_length/1]).
 
 -export_type([subscribers/0, subscriber/0, id/0, kind/0]).
 
-%% When to look at the mailboxes of the slow ones again, in milliseconds.
--define(SLOW_MS, 50).
+%% Nothing announces that a mailbox has room.  The pause between two looks doubles while none has.
+-define(LOOK_MS, 10).
+-define(LOOK_MS_MAX, 80).
 
 -type id() :: reference().
 
@@ -72,8 +74,12 @@
     %% Who is told.  Those that are not in it are slow.
     routes = holt_routes:new() :: holt_routes:routes(),
     slow = #{} :: #{id() => []},
-    %% Whether their mailboxes are looked at again soon.
+    %% The subscriptions that wait for room in a mailbox: the slow ones, and some with a cursor.
+    %% A process's subscriptions are served in turn, since it may receive their messages in turn.
+    full = #{} :: #{pid() => #{id() => Turn :: integer()}},
+    %% Whether those mailboxes are looked at again soon, and the pause before that.
     is_looking = false :: boolean(),
+    look_ms = ?LOOK_MS :: pos_integer(),
     %% Those who have not been told all existing rows, with the cursor of the next slice.
     cursors = #{} :: #{id() => non_neg_integer()},
     %% Which table has the subscriptions, and whether it says that events are being told.
@@ -117,17 +123,25 @@ restore(Id, {Pid, Kind, Filter, _HasMissed}, Subscribers) ->
 -spec remove(id(), subscribers()) -> subscribers().
 remove(Id, #subscribers{all = All, routes = Routes, slow = Slow} = Subscribers) ->
     case maps:take(Id, All) of
-        {#subscriber{monitor = Monitor}, Rest} ->
+        {#subscriber{pid = Pid, monitor = Monitor}, Rest} ->
             true = erlang:demonitor(Monitor),
             ok = holt_events_table:delete(Subscribers#subscribers.name, Id),
             Subscribers#subscribers{
                 all = Rest,
                 routes = holt_routes:remove(Id, Routes),
                 cursors = maps:remove(Id, Subscribers#subscribers.cursors),
-                slow = maps:remove(Id, Slow)
+                slow = maps:remove(Id, Slow),
+                full = without(Pid, Id, Subscribers#subscribers.full)
             };
         error ->
             Subscribers
+    end.
+
+-spec without(pid(), id(), Full) -> Full when Full :: #{pid() => #{id() => []}}.
+without(Pid, Id, Full) ->
+    case maps:remove(Id, maps:get(Pid, Full, #{})) of
+        Ids when map_size(Ids) =:= 0 -> maps:remove(Pid, Full);
+        Ids -> Full#{Pid := Ids}
     end.
 
 -spec is_member(id(), subscribers()) -> boolean().
@@ -240,10 +254,24 @@ mark(IsDirty, #subscribers{name = Name, epoch = Epoch, next = Next} = Subscriber
 tell(Changes, To, Subscribers) ->
     #subscribers{routes = Routes} = Dirty = dirty(Subscribers),
     Event = fun(Change) -> holt_events_log:event(Subscribers#subscribers.name, Change) end,
-    {Common, All, Others} = holt_routes:collect(Changes, Event, Routes),
-    Next = advance(To, Dirty),
-    ToAll = lists:foldl(fun(Id, Acc) -> send(Id, Common, Acc) end, Next, All),
-    lists:foldl(fun({Id, Events}, Acc) -> send(Id, Events, Acc) end, ToAll, Others).
+    lists:foldl(fun send_all/2, advance(To, Dirty), holt_routes:collect(Changes, Event, Routes)).
+
+%% A chunk of the log fits into one message.  All subscribers of one filter share its events.
+-spec send_all({[id()], [holt_events:event()]}, subscribers()) -> subscribers().
+send_all({Ids, Events}, #subscribers{all = All, next = Next} = Subscribers) ->
+    ByKind = maps:groups_from_list(fun(Id) -> (map_get(Id, All))#subscriber.kind end, Ids),
+    Count = length(Events),
+    Send = fun(Kind, Its, Acc) -> post_all(Its, called(Kind, Events), Count, Next, Acc) end,
+    maps:fold(Send, Subscribers, ByKind).
+
+-spec post_all([id()], [holt_events:event()], Count, holt_events_log:place(), subscribers()) ->
+    subscribers()
+when
+    Count :: pos_integer().
+post_all([], _Events, _Count, _Next, Subscribers) ->
+    Subscribers;
+post_all([Id | Ids], Events, Count, Next, Subscribers) ->
+    post_all(Ids, Events, Count, Next, post(Id, Events, Count, Next, Subscribers)).
 
 %% @doc Tell everybody who is told that it has missed something.  What existing rows were still to
 %% be told is part of what it has to read anew.
@@ -258,29 +286,35 @@ tell_missed(#subscribers{routes = Routes} = Subscribers) ->
 tell_missed(Id, Subscribers) ->
     send(Id, [holt_events_log:missed()], save(Id, false, Subscribers)).
 
-%% @doc Send events to one, in as many messages as that takes.
+%% @doc Sends one message to one subscriber.
 -spec send(id(), [holt_events:event()], subscribers()) -> subscribers().
 send(Id, Events, #subscribers{next = Next} = Subscribers) ->
-    Max = holt_events_log:batch_max(),
-    case length(Events) > Max of
-        true ->
-            {Batch, Rest} = lists:split(Max, Events),
-            send(Id, Rest, send_at(Id, Batch, Next, Subscribers));
-        false ->
-            send_at(Id, Events, Next, Subscribers)
-    end.
+    send_at(Id, Events, Next, Subscribers).
 
 %% @doc Send one message about events up to this place.
 -spec send_at(id(), [holt_events:event()], holt_events_log:place(), subscribers()) ->
     subscribers().
-send_at(_Id, [], _Next, Subscribers) ->
+send_at(Id, Events, Next, #subscribers{all = All} = Subscribers) ->
+    #{Id := #subscriber{kind = Kind}} = All,
+    post(Id, called(Kind, Events), length(Events), Next, Subscribers).
+
+-spec post(id(), [holt_events:event()], Count, holt_events_log:place(), subscribers()) ->
+    subscribers()
+when
+    Count :: non_neg_integer().
+post(_Id, [], _Count, _Next, Subscribers) ->
     Subscribers;
-send_at(Id, Events, Next, #subscribers{all = All, epoch = Epoch} = Subscribers) ->
-    #subscribers{messages_max = MessagesMax} = Subscribers,
-    #{Id := #subscriber{pid = Pid, kind = Kind, sent = Before} = Subscriber} = All,
-    _ = Pid ! {holt, Id, {Epoch, Next}, called(Kind, Events)},
-    Sent = Before + length(Events),
-    case Sent < min(MessagesMax, holt_events_log:batch_max()) of
+post(Id, Events, Count, Next, #subscribers{all = All, cursors = Cursors} = Subscribers) ->
+    #subscribers{messages_max = MessagesMax, epoch = Epoch} = Subscribers,
+    #{Id := #subscriber{pid = Pid, sent = Before} = Subscriber} = All,
+    Token =
+        case is_map_key(Id, Cursors) of
+            true -> {0, Next};
+            false -> {Epoch, Next}
+        end,
+    _ = Pid ! {holt, Id, Token, Events},
+    Sent = Before + Count,
+    case Sent < MessagesMax andalso Sent < holt_events_log:batch_max() of
         true ->
             Subscribers#subscribers{all = All#{Id := Subscriber#subscriber{sent = Sent}}};
         false ->
@@ -305,13 +339,13 @@ begin_rows(Id, #subscribers{cursors = Cursors} = Subscribers) ->
     save(Id, true, Subscribers#subscribers{cursors = Cursors#{Id => 0}}).
 
 %% @doc Is one to be told more rows, and from which cursor on?  It is busy while its mailbox is
-%% more than half full.
+%% more than half full, or another of its subscriptions waits for room.
 -spec rows_due(id(), subscribers()) -> {due, Cursor :: non_neg_integer()} | busy | no.
-rows_due(Id, #subscribers{cursors = Cursors, all = All, messages_max = MessagesMax}) ->
+rows_due(Id, #subscribers{cursors = Cursors, all = All, full = Full, messages_max = MessagesMax}) ->
     case Cursors of
         #{Id := Cursor} ->
             #{Id := #subscriber{pid = Pid}} = All,
-            case queue_length(Pid) > MessagesMax div 2 of
+            case is_map_key(Pid, Full) orelse queue_length(Pid) > MessagesMax div 2 of
                 true -> busy;
                 false -> {due, Cursor}
             end;
@@ -320,18 +354,33 @@ rows_due(Id, #subscribers{cursors = Cursors, all = All, messages_max = MessagesM
     end.
 
 %% @doc Tell it some rows; the cursor is that of those behind them.
--spec rows_told(id(), [holt_events:event()], pos_integer() | done, subscribers()) ->
+-spec rows_told(id(), [holt_events_log:row()], pos_integer() | done, subscribers()) ->
     subscribers().
-rows_told(Id, Events, Next, Subscribers) ->
-    Told = #subscribers{cursors = Cursors} = send(Id, Events, Subscribers),
+rows_told(Id, Rows, Next, #subscribers{all = All} = Subscribers) ->
+    #{Id := #subscriber{kind = Kind}} = All,
+    Events = [holt_events_log:initial(Kind, Row) || Row <- Rows],
+    send_rows(Id, Events, length(Events), Next, Subscribers).
+
+%% The last message of all has a token to resume from.
+-spec send_rows(id(), [holt_events:event()], Count, pos_integer() | done, subscribers()) ->
+    subscribers()
+when
+    Count :: non_neg_integer().
+send_rows(Id, Events, Count, Next, #subscribers{cursors = Cursors, next = Place} = Subscribers) ->
+    Max = holt_events_log:batch_max(),
     case {Cursors, Next} of
+        {#{Id := _}, _} when Count > Max ->
+            {Batch, Rest} = lists:split(Max, Events),
+            send_rows(Id, Rest, Count - Max, Next, post(Id, Batch, Max, Place, Subscribers));
         {#{Id := _}, done} ->
-            save(Id, false, Told#subscribers{cursors = maps:remove(Id, Cursors)});
+            Ending = Subscribers#subscribers{cursors = maps:remove(Id, Cursors)},
+            Told = post(Id, Events, Count, Place, Ending),
+            save(Id, is_slow(Id, Told), Told);
         {#{Id := _}, _} ->
-            Told#subscribers{cursors = Cursors#{Id := Next}};
+            post(Id, Events, Count, Place, Subscribers#subscribers{cursors = Cursors#{Id := Next}});
         %% It has become slow.
         _ ->
-            Told
+            Subscribers
     end.
 
 %%--------------------------------------------------------------------
@@ -357,28 +406,39 @@ leave_out(Id, #subscribers{slow = Slow, routes = Routes, cursors = Cursors} = Su
         routes = holt_routes:remove(Id, Routes),
         cursors = maps:remove(Id, Cursors)
     },
-    look_soon(save(Id, true, Left)).
+    await_room(Id, save(Id, true, Left)).
+
+%% @doc Has {@link ready/1} return a subscription once its mailbox is at most half full.
+-spec await_room(id(), subscribers()) -> subscribers().
+await_room(Id, #subscribers{all = All, full = Full} = Subscribers) ->
+    #{Id := #subscriber{pid = Pid}} = All,
+    Ids = maps:get(Pid, Full, #{}),
+    Turn = maps:get(Id, Ids, erlang:unique_integer([monotonic])),
+    look_soon(Subscribers#subscribers{full = Full#{Pid => Ids#{Id => Turn}}}).
 
 -spec look_soon(subscribers()) -> subscribers().
-look_soon(#subscribers{is_looking = false, slow = Slow} = Subscribers) when
-    map_size(Slow) > 0
+look_soon(#subscribers{is_looking = false, full = Full, look_ms = Ms} = Subscribers) when
+    map_size(Full) > 0
 ->
-    _ = erlang:send_after(?SLOW_MS, self(), look_again),
-    Subscribers#subscribers{is_looking = true};
+    _ = erlang:send_after(Ms, self(), look_again),
+    Subscribers#subscribers{is_looking = true, look_ms = min(2 * Ms, ?LOOK_MS_MAX)};
 look_soon(Subscribers) ->
     Subscribers.
 
-%% @doc Those that are slow no longer.  Nothing is told to them before {@link take_in/2}.
--spec ready(subscribers()) -> {[id()], subscribers()}.
-ready(#subscribers{slow = Slow, all = All, messages_max = MessagesMax} = Subscribers) ->
-    Ready = [
-        Id
-     || Id <- maps:keys(Slow),
-        #{Id := #subscriber{pid = Pid}} <- [All],
-        queue_length(Pid) =< MessagesMax div 2
-    ],
-    Left = Subscribers#subscribers{is_looking = false, slow = maps:without(Ready, Slow)},
-    {Ready, look_soon(Left)}.
+%% @doc Returns the subscriptions that have room again: those that were slow, which get nothing
+%% before {@link take_in/2}, and those that wait for existing rows.
+-spec ready(subscribers()) -> {Slow :: [id()], Listing :: [id()], subscribers()}.
+ready(#subscribers{slow = Slow, full = Full, messages_max = MessagesMax} = Subscribers) ->
+    Pids = [Pid || Pid <- maps:keys(Full), queue_length(Pid) =< MessagesMax div 2],
+    Ids = [Id || Pid <- Pids, {Id, _Turn} <- lists:keysort(2, maps:to_list(map_get(Pid, Full)))],
+    {WereSlow, Listing} = lists:partition(fun(Id) -> is_map_key(Id, Slow) end, Ids),
+    Left = Subscribers#subscribers{
+        is_looking = false, slow = maps:without(WereSlow, Slow), full = maps:without(Pids, Full)
+    },
+    case Pids of
+        [] when map_size(Full) > 0 -> {[], [], look_soon(Left)};
+        _ -> {WereSlow, Listing, look_soon(Left#subscribers{look_ms = ?LOOK_MS})}
+    end.
 
 %% @doc Tell it that it has missed something, and then everything again.
 -spec take_in(id(), subscribers()) -> subscribers().

@@ -14,8 +14,8 @@
 %% <dd>How far the log has been read, for all subscriptions alike: what is before it has
 %%     been told, what is behind it will be.</dd>
 %% <dt>Existing rows</dt>
-%% <dd>are read in slices, between the changes.  Of what changed while a slice was read
-%%     only the change is told: so each message is true at its place in the order.</dd>
+%% <dd>are read in slices, between the changes.  A slice is sent as it was at the position, and
+%%     then what changed while it was read: so each message is true at its place in the order.</dd>
 %% <dt>Who resumes</dt>
 %% <dd>gets the log from the place its token names up to the position, and is then one of
 %%     all.</dd>
@@ -40,9 +40,6 @@
 
 %% How long to leave who writes alone, in milliseconds.
 -define(REST_MS, 1).
-
-%% When to try again to tell existing rows to who is busy.
--define(BUSY_MS, 10).
 
 -type id() :: reference().
 
@@ -232,8 +229,7 @@ tell_rows(Id, #telling{subscribers = Subscribers} = Telling) ->
         no -> Telling
     end.
 
-%% Rows, and what changed between the position and the moment after they were read: of the
-%% keys in it only that is told.
+%% Sends rows, and what has changed between the position and the moment after their read.
 -spec tell_slice(id(), telling()) -> telling().
 tell_slice(Id, #telling{name = Name, subscribers = Subscribers} = Telling) ->
     %% It may have been told meanwhile that it has missed everything.
@@ -255,19 +251,16 @@ tell_slice(Id, #telling{name = Name, subscribers = Subscribers} = Telling) ->
 ) -> telling().
 tell_slice(Id, Rows, Next, Head, #telling{name = Name, subscribers = Subscribers} = Telling) ->
     {_, From} = holt_subscribers:position(Subscribers),
-    {Chunks, Changed} = holt_events_log:read_to(Name, From, Head),
-    Events = [
-        holt_events_log:initial(Name, Row)
-     || {Key, _, _} = Row <- Rows, not is_map_key(Key, Changed)
-    ],
-    Told = holt_subscribers:rows_told(Id, Events, Next, Subscribers),
+    Chunks = holt_events_log:read_to(Name, From, Head),
+    Changes = [Change || {[_ | _] = Some, _To} <- Chunks, Change <- Some],
+    Earlier = holt_events_log:rewind(Name, Rows, Changes),
+    Told = holt_subscribers:rows_told(Id, Earlier, Next, Subscribers),
     _ = Next =/= done andalso (self() ! {tell_rows, Id}),
     clean(lists:foldl(fun tell/2, Telling#telling{subscribers = Told}, Chunks)).
 
 -spec try_again(id(), telling()) -> telling().
 try_again(Id, Telling) ->
-    _ = erlang:send_after(?BUSY_MS, self(), {tell_rows, Id}),
-    Telling.
+    with_subscribers(fun(All) -> holt_subscribers:await_room(Id, All) end, Telling).
 
 %%--------------------------------------------------------------------
 %% The log
@@ -284,11 +277,16 @@ news(Telling) ->
 rested(Telling) ->
     read_some(Telling#telling{is_resting = false}).
 
-%% @doc Some may be slow no longer.
+%% @doc Goes on with the subscribers whose mailboxes have room again.
 -spec look_again(telling()) -> telling().
 look_again(#telling{subscribers = Subscribers} = Telling) ->
-    {Ready, Rest} = holt_subscribers:ready(Subscribers),
-    take_in(Ready, read_all(Telling#telling{subscribers = Rest})).
+    case holt_subscribers:ready(Subscribers) of
+        {[], [], Rest} ->
+            Telling#telling{subscribers = Rest};
+        {Slow, Listing, Rest} ->
+            Read = take_in(Slow, read_all(Telling#telling{subscribers = Rest})),
+            lists:foldl(fun tell_rows/2, Read, Listing)
+    end.
 
 -spec take_in([id()], telling()) -> telling().
 take_in(Ids, #telling{subscribers = Subscribers} = Telling) ->

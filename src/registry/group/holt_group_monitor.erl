@@ -83,6 +83,7 @@ init(Scope, Groups, Owner) ->
         Ref ->
             Copy = holt_subscriber_copy:new(Scope, {group, Groups, bare}),
             _ = Owner ! {self(), {Ref, lists:foldl(fun add/2, #{}, compare(Copy))}},
+            true = garbage_collect(),
             loop(#data{
                 scope = Scope,
                 ref = Ref,
@@ -102,12 +103,12 @@ add({added, _, Group, {Pid, _}}, Members) ->
     Members#{Group => [Pid | maps:get(Group, Members, [])]}.
 
 -spec loop(#data{}) -> ok.
-loop(#data{ref = Ref, owner_down = OwnerDown, root_down = RootDown, copy = Copy} = Data) ->
+loop(#data{ref = Ref, owner_down = OwnerDown, root_down = RootDown} = Data) ->
     receive
         {holt, Ref, _Token, _Events} when Data#data.is_slow ->
             loop(Data);
         {holt, Ref, _Token, Events} ->
-            tell(holt_subscriber_copy:changes(Events, Copy), Data),
+            pass_on(Events, Data),
             loop(look(Data));
         look ->
             loop(look(Data));
@@ -139,17 +140,29 @@ look_for_root(#data{scope = Scope, ref = Ref} = Data) ->
 
 %% Has it more to read than it should?  Then it is told later what is different.
 -spec look(#data{}) -> #data{}.
-look(#data{owner = Owner, is_slow = WasSlow, copy = Copy} = Data) ->
+look(#data{owner = Owner, is_slow = WasSlow} = Data) ->
     Length = holt_subscribers:queue_length(Owner),
     case {WasSlow, Length > ?MESSAGES_MAX, Length =< ?MESSAGES_MAX div 2} of
         {false, false, _} ->
             Data;
         {true, _, true} ->
-            tell(compare(Copy), Data),
+            pass_on([holt_events_log:missed()], Data),
             Data#data{is_slow = false};
         _ ->
             _ = erlang:send_after(?SLOW_MS, self(), look),
             Data#data{is_slow = true}
+    end.
+
+%% An event without a pid leads to a comparison, whose garbage would stay for good in a quiet group.
+-spec pass_on([holt_events:event()], #data{}) -> ok.
+pass_on(Events, #data{copy = Copy} = Data) ->
+    ok = tell(holt_subscriber_copy:changes(Events, Copy), Data),
+    case lists:all(fun(Event) -> is_map_key(pid, Event) end, Events) of
+        true ->
+            ok;
+        false ->
+            true = garbage_collect(),
+            ok
     end.
 
 %% Those of one group that join or leave one after the other in one message.

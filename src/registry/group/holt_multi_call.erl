@@ -32,7 +32,7 @@
     answers() | holt_nif:invalid().
 call(Scope, Group, Request, TimeoutMs) ->
     %% Of a node that fails meanwhile nobody else could say who was there.
-    case {holt_nif:pids(Scope, Group, all), holt_nif:spread(Scope, Group)} of
+    case {holt_read:pids(Scope, Group, all), holt_nif:spread(Scope, Group)} of
         {Pids, Spread} when is_list(Pids), is_list(Spread) ->
             Parts = [Part || {Part, _Count} <- Spread],
             {Answers, Failed} = ask(Scope, Parts, Group, Request, TimeoutMs),
@@ -138,7 +138,7 @@ ask_own(Scope, Group, Request, {Caller, Ref, _Part, TimeoutMs} = Asker) when
     is_pid(Caller), is_reference(Ref), is_integer(TimeoutMs), TimeoutMs >= 0
 ->
     Pids =
-        case holt_nif:pids(Scope, Group, own) of
+        case holt_read:pids(Scope, Group, own) of
             {invalid, _} -> [];
             Found -> Found
         end,

@@ -146,13 +146,19 @@ handle_info(_Message, Name) ->
 -spec send_own(Scope :: atom(), Group :: term(), Message :: term()) ->
     non_neg_integer() | holt_nif:invalid().
 send_own(Scope, Group, Message) ->
-    case holt_nif:pids(Scope, Group, own) of
+    case holt_read:pids(Scope, Group, own) of
         {invalid, Cause} ->
             {invalid, Cause};
         Pids ->
-            lists:foreach(fun(Pid) -> Pid ! Message end, Pids),
-            length(Pids)
+            send_each(Pids, Message, 0)
     end.
+
+-spec send_each([pid()], Message :: term(), Count :: non_neg_integer()) -> non_neg_integer().
+send_each([], _Message, Count) ->
+    Count;
+send_each([Pid | Pids], Message, Count) ->
+    Pid ! Message,
+    send_each(Pids, Message, Count + 1).
 
 -spec send(atom(), holt_nif:member(), atom(), term(), term(), [nosuspend]) -> ok | nosuspend.
 send(Scope, {Other, Node} = Member, Publisher, Group, Message, How) ->

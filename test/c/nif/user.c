@@ -502,23 +502,70 @@ user_scan_binaries(struct user *user, user_visit_fn visit, void *context)
 /*--------------------------------------------------------------------
  * Duplicate keys */
 
+#define SLICES_MAX 4096u
+
+/* The elements are pids, or pids with their values. */
+static void
+visit_list(ErlNifEnv *env, uint32_t key, ERL_NIF_TERM list, user_visit_fn visit,
+           void *context)
+{
+  ERL_NIF_TERM head;
+  while (enif_get_list_cell(env, list, &head, &list) != 0) {
+    int arity;
+    const ERL_NIF_TERM *entry;
+    if (enif_get_tuple(env, head, &arity, &entry) != 0) {
+      check_value(env, key, entry[1]);
+      head = entry[0];
+    }
+    visit(context, key, pid_word(env, head));
+  }
+}
+
+/* Reads a key's rows slice by slice, as holt_read does. */
+static enum user_answer
+visit_rows(struct user *user, uint32_t key, const char *what, const char *whose,
+           user_visit_fn visit, void *context)
+{
+  ErlNifEnv *const env = user->env;
+  ERL_NIF_TERM slices[SLICES_MAX] = { atom("start") };
+  size_t last = 0;
+  enum user_answer answer = USER_OK;
+  while (answer == USER_OK && slices[last] != atom("done")) {
+    const ERL_NIF_TERM argv[] = {
+      user->instance, term_of_key(env, key),           atom(what),
+      atom(whose),    enif_make_uint(env, UINT32_MAX), slices[last]
+    };
+    const ERL_NIF_TERM term = fake_call(env, "rows", 6, argv);
+    int arity;
+    const ERL_NIF_TERM *parts;
+    answer = refusal(env, term);
+    if (term == atom("lost")) {
+      CHECK(last-- > 0);
+    } else if (answer == USER_OK &&
+               enif_get_tuple(env, term, &arity, &parts) != 0) {
+      visit_list(env, key, parts[0], visit, context);
+      CHECK(++last < SLICES_MAX);
+      slices[last] = parts[1];
+    }
+  }
+  fake_env_clear(env);
+  return answer;
+}
+
 enum user_answer
 user_holders(struct user *user, uint32_t key, user_visit_fn visit,
              void *context)
 {
-  ErlNifEnv *const env = user->env;
-  ERL_NIF_TERM list = user_ask_with(user, "lookup", term_of_key(env, key));
-  const enum user_answer answer = refusal(env, list);
-  ERL_NIF_TERM head;
-  int arity;
-  const ERL_NIF_TERM *entry;
-  while (answer == USER_OK &&
-         enif_get_list_cell(env, list, &head, &list) != 0 &&
-         enif_get_tuple(env, head, &arity, &entry) != 0) {
-    check_value(env, key, entry[1]);
-    visit(context, key, pid_word(env, entry[0]));
+  const ERL_NIF_TERM list =
+    user_ask_with(user, "lookup", term_of_key(user->env, key));
+  if (list == atom("many")) {
+    return visit_rows(user, key, "bytes", "all", visit, context);
   }
-  fake_env_clear(env);
+  const enum user_answer answer = refusal(user->env, list);
+  if (answer == USER_OK) {
+    visit_list(user->env, key, list, visit, context);
+  }
+  fake_env_clear(user->env);
   return answer;
 }
 
@@ -560,18 +607,8 @@ user_leave(struct user *user, uint32_t key, const ErlNifPid *pid)
 enum user_answer
 user_pids(struct user *user, uint32_t key, user_visit_fn visit, void *context)
 {
-  ErlNifEnv *const env = user->env;
-  const bool own = user_random(user, 2) == 0;
-  ERL_NIF_TERM list =
-    ask_two(user, "pids", term_of_key(env, key), atom(own ? "own" : "all"));
-  const enum user_answer answer = refusal(env, list);
-  ERL_NIF_TERM head;
-  while (answer == USER_OK &&
-         enif_get_list_cell(env, list, &head, &list) != 0) {
-    visit(context, key, pid_word(env, head));
-  }
-  fake_env_clear(env);
-  return answer;
+  const char *const whose = user_random(user, 2) == 0 ? "own" : "all";
+  return visit_rows(user, key, "pids", whose, visit, context);
 }
 
 bool

@@ -33,6 +33,7 @@ all() ->
         standby_takes_over_and_hands_back,
         contested_name_after_a_cut,
         listeners_are_told_of_each_name,
+        late_listener_counts_each_entry_once,
         node_is_given_a_name,
         random_changes_are_replayed
     ].
@@ -513,6 +514,32 @@ kill_process(Node, Name) ->
             Pid -> exit(Pid, kill)
         end
     end).
+
+%% The listener's process reads the new member's entries while an event of one is still queued.
+late_listener_counts_each_entry_once(Config) ->
+    {Reg, [A, B]} = {registry(Config), nodes_of(Config)},
+    Named = holt_ct_events:listen(A, of_entries),
+    Options = #{name => Reg, keys => duplicate, flap_ms_max => 10},
+    Root = holt_ct:start_registry(A, Options#{listeners => [of_entries]}),
+    _ = holt_ct:start_registry(B, Options),
+    Register = fun(Value) -> holt_ct:call(B, holt_ct, register, [Reg, key, Value, []]) end,
+    First = Register(1),
+    ok = await_count([A], Reg, 1),
+    Children = holt_ct:call(A, supervisor, which_children, [Root]),
+    [Listener] = [Pid || {_, Pid, _, [holt_listener]} <- Children],
+    ok = holt_ct:call(A, sys, suspend, [Listener]),
+    cut(Config),
+    ok = await_count([A], Reg, 0),
+    heal(Config),
+    ok = await_count([A], Reg, 1),
+    Second = Register(2),
+    ok = await_count([A], Reg, 2),
+    ok = holt_ct:call(A, sys, resume, [Listener]),
+    Last = Register(3),
+    holt_ct:wait_until(fun() -> lists:keymember(Last, 4, messages(Named)) end),
+    Expected = [{register, Reg, key, Pid, Value} || {Value, Pid} <- [{1, First}, {2, Second}]],
+    ?assertEqual(Expected, [Sent || {_, _, _, Pid, _} = Sent <- messages(Named), Pid =/= Last]),
+    stop([Named]).
 
 %%--------------------------------------------------------------------
 %% Helpers

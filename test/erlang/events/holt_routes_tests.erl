@@ -12,8 +12,8 @@ down() ->
 
 %% What every one of them is told: a map from those that are told something.
 told(Changes, Routes) ->
-    {Common, All, Others} = holt_routes:collect(Changes, fun(Change) -> Change end, Routes),
-    maps:from_list([{Id, Common} || Id <- All, Common =/= []] ++ Others).
+    Lists = holt_routes:collect(Changes, fun(Change) -> Change end, Routes),
+    maps:from_list([{Id, Events} || {Ids, Events} <- Lists, Id <- Ids]).
 
 routes(Filters) ->
     lists:foldl(
@@ -26,7 +26,7 @@ nobody_test() ->
     Routes = holt_routes:new(),
     ?assertEqual([], holt_routes:ids(Routes)),
     Make = fun(_) -> error(nobody_asked) end,
-    ?assertEqual({[], [], []}, holt_routes:collect([change(a), down()], Make, Routes)).
+    ?assertEqual([], holt_routes:collect([change(a), down()], Make, Routes)).
 
 by_filter_test() ->
     Routes = routes([
@@ -58,13 +58,15 @@ in_order_and_made_once_test() ->
         Change
     end,
     put(made, 0),
-    {Common, All, Others} = holt_routes:collect(Changes, Make, Routes),
+    Lists = holt_routes:collect(Changes, Make, Routes),
     ?assertEqual(length(Changes), get(made)),
-    ?assertEqual(Changes, Common),
-    ?assertEqual([1, 2], lists:sort(All)),
     ?assertEqual(
-        [{3, [change(a), down(), change(a)]}, {4, [change(<<"b1">>), down(), change(<<"b2">>)]}],
-        lists:sort(Others)
+        [
+            {[1, 2], Changes},
+            {[3], [change(a), down(), change(a)]},
+            {[4], [change(<<"b1">>), down(), change(<<"b2">>)]}
+        ],
+        lists:sort([{lists:sort(Ids), Events} || {Ids, Events} <- Lists])
     ),
     %% Only what somebody wants is made.
     put(made, 0),
@@ -93,7 +95,7 @@ many_keys_test() ->
     Changes = [change({key, N}) || N <- lists:seq(1, 500)],
     Reductions = fun(Routes) ->
         {reductions, Before} = process_info(self(), reductions),
-        {[], [], []} = holt_routes:collect(Changes, fun(C) -> C end, Routes),
+        [] = holt_routes:collect(Changes, fun(C) -> C end, Routes),
         {reductions, After} = process_info(self(), reductions),
         After - Before
     end,

@@ -256,6 +256,66 @@ tour_sees_nobody_twice(void)
   pair_end(&f.pair, &f.heap);
 }
 
+#define ROOM 400u
+
+static bool
+count_visit(void *visits, const struct holt_view *view)
+{
+  ((unsigned *)visits)[view->id - 1]++;
+  return true;
+}
+
+/* Between two slices, a run of rows goes and is registered again.  The longer
+ * runs take all rows of one or two slices. */
+static void
+list_while_rows_go(uint32_t run)
+{
+  struct fixture f;
+  uint8_t key[64];
+  const size_t size = pair_key("room", key);
+  fixture_init(&f, 2);
+  uint64_t births[ROOM];
+  for (uint32_t i = 0; i < ROOM; i++) {
+    CU_ASSERT_EQUAL(pair_register_as(&f.pair, i < 300 ? 0 : 1, "room", 1 + i, 0,
+                                     0, 0, &births[i]),
+                    0);
+  }
+  pair_run(&f.pair);
+  unsigned visits[ROOM] = { 0 };
+  struct holt_slice slices[16] = { { .actor = 0 } };
+  const uint32_t passed = 3 * HOLT_LISTING_ROWS;
+  size_t last = 0;
+  int rv = 1;
+  for (unsigned call = 0; rv != 0 && call < 15; call++) {
+    for (uint32_t i = passed - run; call == 3 && i < passed; i++) {
+      uint64_t seq;
+      CU_ASSERT_EQUAL(
+        holt_replica_unregister(f.pair.replica[0], births[i], &seq), 0);
+      CU_ASSERT_EQUAL(pair_register(&f.pair, 0, "room", 1 + i), 0);
+      pair_run(&f.pair);
+    }
+    slices[last + 1] = slices[last];
+    rv = holt_replica_members_slice(f.pair.replica[1], key, size, false,
+                                    &slices[last + 1], count_visit, visits);
+    CU_ASSERT_FATAL(rv >= 0 || last > 0);
+    last = rv < 0 ? last - 1 : last + 1;
+  }
+  CU_ASSERT_EQUAL(rv, 0);
+  for (uint32_t i = 0; i < ROOM; i++) {
+    CU_ASSERT_EQUAL(visits[i], 1);
+  }
+  pair_end(&f.pair, &f.heap);
+}
+
+static void
+slices_visit_each_row_once(void)
+{
+  const uint32_t runs[] = { 0, 1, 63, 64, 65, 128, 192 };
+  for (size_t i = 0; i < sizeof runs / sizeof *runs; i++) {
+    list_while_rows_go(runs[i]);
+  }
+}
+
 void test_groups_suite(void);
 
 void
@@ -267,4 +327,5 @@ test_groups_suite(void)
   CU_ADD_TEST(suite, processes_of_others_are_found);
   CU_ADD_TEST(suite, tour_of_own_rows);
   CU_ADD_TEST(suite, tour_sees_nobody_twice);
+  CU_ADD_TEST(suite, slices_visit_each_row_once);
 }
