@@ -60,6 +60,7 @@ section(death, Setup, Rounds) -> bench_death:death(Setup, Rounds);
 section(presence, Setup, Rounds) -> bench_death:presence(Setup, Rounds);
 section(registry, Setup, Rounds) -> bench_registry:section(Setup, Rounds);
 section(groups, Setup, Rounds) -> bench_groups:section(Setup, Rounds);
+section(rooms, Setup, Rounds) -> bench_rooms:section(Setup, Rounds);
 section(children, Setup, Rounds) -> bench_children:section(Setup, Rounds);
 section(named, Setup, Rounds) -> bench_children:named(Setup, Rounds);
 section(failover, Setup, Rounds) -> bench_children:failover(Setup, Rounds);

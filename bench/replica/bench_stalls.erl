@@ -10,6 +10,7 @@
 %% On a node
 -export([listen/0, heard/0, plant/1]).
 -export([fill/2, fill_one/0, look/2, update/2, scan/1, remove/2, copy/1, drop/1, evict/1]).
+-export([room/0]).
 
 -define(NAMES, list_to_integer(os:getenv("NAMES", "1000000"))).
 %% Those of one process, and among how many the others are shared.
@@ -135,7 +136,8 @@ holt(Setup) ->
         end),
         step("look up", Nodes, fun() -> on(Nodes, look, [holt, ?OTHERS]) end),
         step("update", Nodes, fun() -> on([A], update, [holt, ?UPDATED]) end),
-        step("scan", Nodes, fun() -> on(Nodes, scan, [holt]) end)
+        step("scan", Nodes, fun() -> on(Nodes, scan, [holt]) end),
+        step("large group", Nodes, fun() -> on([B], room, []) end)
     ],
     C = start(Setup, "c", holt),
     All = [C | Nodes],
@@ -282,6 +284,28 @@ update(Contender, Names) ->
             ets -> bench_peers:add(ets, {user, I}, owner(I, Owners))
         end
     end).
+
+%% @doc Has four processes read a group of 100,000, while a tenth of its members leave.
+-spec room() -> ok.
+room() ->
+    {ok, _} = holt_group:start_link(#{name => room}),
+    Pids = [spawn(timer, sleep, [infinity]) || _ <- lists:seq(1, ?NAMES div 10)],
+    Meta = #{key => <<"user:1">>, name => <<"User 1">>, at => 1, typing => false, ref => <<"F1">>},
+    ok = holt_group:join(room, all, Pids, Meta),
+    Read = fun() ->
+        [_ | _] = holt_group:members(room, all),
+        {ok, _} = holt_group:publish(room, all, hello)
+    end,
+    Readers = [spawn_monitor(fun() -> each(3, fun(_) -> Read() end) end) || _ <- lists:seq(1, 4)],
+    _ = holt_group:leave(room, all, lists:sublist(Pids, ?NAMES div 100)),
+    _ = [
+        receive
+            {'DOWN', Monitor, process, _, Reason} -> normal = Reason
+        end
+     || {_, Monitor} <- Readers
+    ],
+    lists:foreach(fun(Pid) -> exit(Pid, kill) end, Pids),
+    holt_group:stop(room).
 
 %% @doc Visit all names.
 -spec scan(bench_peers:contender()) -> ok.
