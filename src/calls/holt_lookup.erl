@@ -26,7 +26,7 @@ find({named, Sup, Registry, Name}) ->
             %% The name is free between two processes, but the record stays.
             case is_id(Sup, Registry, Name) of
                 true -> again;
-                false -> inside(Sup, claimants(Sup, Registry, Name))
+                false -> inside(Sup, expected(Sup, Registry, Name))
             end;
         PidOrInvalid ->
             PidOrInvalid
@@ -88,17 +88,34 @@ inside(Sup, Ids) ->
 is_claimed(Sup, Registry, Key) ->
     claimants(Sup, Registry, Key) =/= [].
 
+%% A request by via tuple waits for a quarantined child, as one by its id does.  But a caller that
+%% is being stopped has its state to save.
+-spec expected(Supervisor :: atom(), Registry :: atom(), Key :: term()) -> [Id :: term()].
+expected(Sup, Registry, Key) ->
+    case holt_parts:supervisor(Registry) =:= Sup orelse holt_marks:is_condemned(self()) of
+        true -> claimants(Sup, Registry, Key);
+        false -> [Id || {Id, _State} <- states(Sup, Registry, Key)]
+    end.
+
 -spec claimants(Supervisor :: atom(), Registry :: atom(), Key :: term()) -> [Id :: term()].
 claimants(Sup, Registry, Key) ->
-    [Id || Id <- holt_succession:claimants(Sup, Registry, Key), will_start(Sup, Id)].
+    [Id || {Id, State} <- states(Sup, Registry, Key), State =/= quarantined].
 
 %% The caller's own tree has to stop before it can have a successor.
--spec will_start(Supervisor :: atom(), Id :: term()) -> boolean().
-will_start(Sup, Id) ->
-    case {holt_child:read(Sup, Id), holt_lineage:child_of(self())} of
-        {none, _} -> false;
-        {_, #{supervisor := Sup, id := Id}} -> false;
-        {{_, State, _}, _} -> State =/= quarantined
+-spec states(Supervisor :: atom(), atom(), Key :: term()) -> [{Id :: term(), holt_child:state()}].
+states(Sup, Registry, Key) ->
+    [
+        {Id, State}
+     || Id <- holt_succession:claimants(Sup, Registry, Key),
+        not is_own_tree(Sup, Id),
+        {_, State, _} <- [holt_child:read(Sup, Id)]
+    ].
+
+-spec is_own_tree(Supervisor :: atom(), Id :: term()) -> boolean().
+is_own_tree(Sup, Id) ->
+    case holt_lineage:child_of(self()) of
+        #{supervisor := Sup, id := Id} -> true;
+        _ -> false
     end.
 
 %% @doc Returns the registry and key of a via name, or `none' if it is not one of a holt registry.

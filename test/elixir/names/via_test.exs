@@ -50,6 +50,23 @@ defmodule Holt.ViaTest do
     await_handled(context, :room, Enum.to_list(1..10))
   end
 
+  test "requests wait for a quarantined child", %{a: a, b: b} = context do
+    options = %{name: Lab.Dynamic, max_restarts: 0, quarantine_ms: :infinity}
+    for node <- [a, b], do: unlinked(node, :holt_supervisor, [options])
+    for node <- [a, b], do: :ok = Test.call(node, :logger, :set_primary_config, [:level, :none])
+    Lab.ready([a, b], [Lab.Dynamic])
+    :ok = Test.call(a, ByVia, :start_and_call, [:room, context.ledger])
+    Test.call(a, Process, :exit, [Test.call(a, GenServer, :whereis, [via(:room)]), :kill])
+    state = fn -> Test.call(b, Holt.Supervisor, :explain, [Lab.Dynamic, :room]).state end
+    Lab.await(fn -> state.() == :quarantined end)
+    Lab.await(fn -> Test.call(b, GenServer, :whereis, [via(:room)]) == nil end)
+
+    Test.call(b, ByVia, :send_all, [via(:room), 2..10])
+    assert attempt(b, :call, [via(:room), {:add, 0}, 50]) == {:exit, :timeout}
+    {:ok, _} = Test.call(b, Holt.Supervisor, :restart_child, [Lab.Dynamic, :room])
+    await_handled(context, :room, Enum.to_list(1..10))
+  end
+
   test "a name that no child will take fails at once", %{a: a, b: b} = context do
     {:ok, pid} = Test.call(a, ByVia, :start, [:room, context.ledger, [restart: :transient]])
     assert attempt(b, :call, [via(:room), {:add, 1}]) == :ok
