@@ -37,7 +37,7 @@ pass_on(Queues) ->
     Groups = maps:groups_from_list(Way, fun({_, _, Queue}) -> Queue end, Unsent),
     %% A peer that does not answer would otherwise cost its time for each instance.
     Tasks = [
-        spawn_monitor(fun() -> pass_on(Own, candidates(Heir, Instance), Sender) end)
+        spawn_monitor(fun() -> pass_on(Own, candidates(Heir, Instance, Own), Sender) end)
      || {{{Heir, Sender}, Instance}, Own} <- maps:to_list(Groups)
     ],
     lists:foreach(fun await/1, Tasks).
@@ -87,9 +87,14 @@ await({_Pid, Monitor}) ->
         {'DOWN', Monitor, process, _, _} -> ok
     end.
 
--spec candidates(Heir :: pid() | none, Instance :: atom()) -> [node()].
-candidates(none, Instance) -> holt_elsewhere:await_nodes(Instance, holt_deadline:new(?PAUSED_MS));
-candidates(Heir, _Instance) -> [node(Heir)].
+-spec candidates(Heir :: pid() | none, Instance :: atom(), queues()) -> [node()].
+candidates(none, Instance, [{Target, _, _} | _]) ->
+    case {holt_elsewhere:await_nodes(Instance, holt_deadline:new(?PAUSED_MS)), Target} of
+        {[], {holt_target_singleton, Id}} -> holt_target_singleton:successors(Id);
+        {Nodes, _} -> Nodes
+    end;
+candidates(Heir, _Instance, _Queues) ->
+    [node(Heir)].
 
 %% A chunk that fails may have arrived, so it goes to no other node.
 -spec pass_on(queues(), [node()], Sender :: pid()) -> ok.

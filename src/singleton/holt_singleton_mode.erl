@@ -7,9 +7,9 @@
 %% {@link holt_singleton_precedence} decides.  While this node yields, its instance does not run,
 %% and the server keeps the pid of the other mode's child for local requests.
 %%
-%% The table of the server has the rows `{claim, Instance, Claim}' for other nodes,
-%% `{yields, Pid | none}' and `{starting}'.  A release before 0.9.0 has no table and never yields,
-%% so it counts as the earliest while its instance runs.
+%% The table of the server has the rows `{claim, Instance, Claim}' and `{hosts, Instance}' for other
+%% nodes, `{yields, Pid | none}' and `{starting}'.  A release before 0.9.0 has no table and never
+%% yields, so it counts as the earliest while its instance runs.
 -module(holt_singleton_mode).
 
 -behaviour(gen_server).
@@ -17,6 +17,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([start_link/2, start_part/2, meet/2, peers/1, is_yielding/1, is_pending/1, other_copy/1]).
+-export([successors/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 %% A node that yields, or lacks an answer, asks again after about this time.
@@ -84,6 +85,14 @@ other_copy(Config) ->
         [] -> none
     end.
 
+%% @doc Returns the nodes that run the singleton in the other mode, or wait to do so.
+-spec successors(config() | none) -> [node()].
+successors(none) ->
+    [];
+successors(#{mode := Table, other_name := Other} = Config) ->
+    Rows = holt_elsewhere:ask(peers(Config), ets, lookup, [Table, hosts]),
+    [Node || {Node, [{hosts, Name}]} <- Rows, Name =:= Other].
+
 -spec row(yields | starting, config() | none) -> [tuple()].
 row(_Key, none) ->
     [];
@@ -96,8 +105,10 @@ row(Key, #{mode := Table}) ->
 
 %% @private
 -spec init(#data{}) -> {ok, #data{}}.
-init(#data{config = #{mode := Table} = Config} = Data) ->
+init(#data{config = #{mode := Table, name := Name} = Config} = Data) ->
     Table = ets:new(Table, [named_table, {read_concurrency, true}]),
+    true = ets:insert(Table, [{hosts, Name} || holt_options:is_hosting()]),
+    ok = holt_ready:require(Name),
     case ask_to_take_part(Data) of
         {take_part, Active} ->
             {ok, ask_later(Active)};
@@ -187,6 +198,7 @@ withdraw(#data{config = #{mode := Table}} = Data) ->
 
 -spec start_parts(#data{}) -> #data{}.
 start_parts(#data{config = #{mode := Table, id := Id} = Config, tree = Tree} = Before) ->
+    ok = holt_ready:excuse(map_get(name, Config)),
     Data = set_copy(none, Before),
     true = ets:insert(Table, {starting}),
     true = ets:delete(Table, yields),

@@ -84,6 +84,10 @@ base_name(_Id, Key) -> binary_to_atom(binary:encode_hex(erlang:md5(Key))).
 
 -spec mode(map(), atom(), map()) -> map().
 mode(#{store := Store} = Options, Base, Config) ->
+    _ = [
+        refuse({bad_option, Key, Value, "left out when there is a store"})
+     || {Key, Value} <- maps:to_list(maps:with(?OF_SUPERVISORS, Options))
+    ],
     _ = ok(holt_validator:only([store, store_check, lease_ms, poll_ms | ?OF_MEMBERS], Options)),
     #{lease_ms := Ms, poll_ms := PollMs, store_check := Check} = maps:merge(Config, Options),
     _ = ok(holt_validator:check(store_check, Check, ?OF_LEASES)),
@@ -100,7 +104,7 @@ mode(#{store := Store} = Options, Base, Config) ->
 mode(#{store_check := _}, _Base, _Config) ->
     refuse({bad_option, store, undefined, "given with store_check"});
 mode(Options, _Base, _Config) when is_map_key(lease_ms, Options); is_map_key(poll_ms, Options) ->
-    refuse({bad_option, store, undefined, "given with lease_ms and poll_ms"});
+    refuse({bad_option, store, undefined, "given if lease_ms or poll_ms is"});
 mode(Options, Base, #{id := Id, child := Child}) ->
     _ = ok(holt_validator:only(?OF_MEMBERS ++ ?OF_SUPERVISORS, Options)),
     Name = holt_atom:derive("", Base, ".singleton"),

@@ -19,7 +19,10 @@ all() ->
             node_yields_to_the_earlier_release,
             lost_rival_is_not_waited_for,
             finished_singleton_stays_finished,
-            call_only_node_follows_the_hosts
+            call_only_node_follows_the_hosts,
+            old_call_only_node_waits_for_the_new_hosts,
+            new_nodes_stay_ready,
+            last_old_node_passes_its_casts_on
         ]).
 
 end_per_testcase(_Case, _Config) ->
@@ -89,6 +92,49 @@ call_only_node_follows_the_hosts(_Config) ->
     start(A, plain, Front),
     ?assertEqual(A, call(Caller, holt_singleton, call, [job, node])).
 
+old_call_only_node_waits_for_the_new_hosts(_Config) ->
+    #{nodes := [Front, Old, New]} = Cluster = cluster(3),
+    Caller = holt_test:add_node(Cluster, #{env => [{holt, [{hosting, false}]}]}),
+    _ = [start(Node, plain, Front) || Node <- [Old, Caller]],
+    ?assertEqual(Old, call(Caller, holt_singleton, call, [job, node])),
+    start(New, leased, Front),
+    stop(Old),
+    ok = call(Caller, holt_singleton, cast, [job, note]),
+    ?assertEqual(New, call(Caller, holt_singleton, call, [job, node, 3000])),
+    ?assertEqual({note, New}, lists:last(events(Front))).
+
+new_nodes_stay_ready(_Config) ->
+    #{nodes := [Front, Old | New]} = cluster(4),
+    start(Old, leased, Front),
+    ?assertEqual(Old, call(Old, holt_singleton, call, [job, node])),
+    _ = [start(Node, plain, Front) || Node <- New],
+    _ = [await_equal(ok, fun() -> call(Node, holt_cluster, readiness, []) end) || Node <- New],
+    Probes = [call(Node, erlang, spawn, [?MODULE, probe, [Front]]) || Node <- New],
+    stop(Old),
+    _ = [true = lists:member(call(Node, holt_singleton, call, [job, node]), New) || Node <- New],
+    _ = [true = call(node(Probe), erlang, exit, [Probe, kill]) || Probe <- Probes],
+    ?assertEqual([], [Error || {error, _} = Error <- events(Front)]).
+
+probe(Front) ->
+    case holt_cluster:readiness() of
+        ok -> probe(Front);
+        Error -> erpc:call(Front, ets, insert, [seen, {event, Error}])
+    end.
+
+%% The new node starts its copy later than the old one would wait.
+last_old_node_passes_its_casts_on(_Config) ->
+    #{nodes := [Front, Old, New]} = cluster(3),
+    start(Old, leased, Front),
+    ?assertEqual(Old, call(Old, holt_singleton, call, [job, node])),
+    start(New, plain, Front),
+    Mode = call(New, erlang, whereis, ['holt.job.singleton.mode']),
+    ok = call(New, sys, suspend, [Mode]),
+    stop(Old),
+    ok = call(Old, holt_singleton, cast, [job, note]),
+    ok = call(Old, application, stop, [holt]),
+    ok = call(New, sys, resume, [Mode]),
+    holt_ct:wait_until(fun() -> lists:member({note, New}, events(Front)) end).
+
 %% The new node is ready and has its requests served, before and after the old one has stopped.
 replace(Old, New, Mode, Front) ->
     ?assertEqual(Old, call(Old, holt_singleton, call, [job, node])),
@@ -141,6 +187,10 @@ init(Front) ->
 
 handle_call(node, _From, Front) -> {reply, node(), Front};
 handle_call(finish, _From, Front) -> {stop, normal, ok, Front}.
+
+handle_cast(note, Front) ->
+    true = erpc:call(Front, ets, insert, [seen, {event, {note, node()}}]),
+    {noreply, Front}.
 
 terminate(_Reason, Front) ->
     erpc:call(Front, ets, insert, [seen, {event, {stop, node()}}]).
