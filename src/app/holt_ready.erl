@@ -12,7 +12,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([check/1, excuse/1, require/1, is_excused/1]).
+-export([check/1]).
 %% For other nodes
 -export([describe/0, peek/0]).
 
@@ -84,7 +84,7 @@ of_stores() ->
 
 -spec reasons_of_running(options()) -> [reason()].
 reasons_of_running(#{members := Count} = Options) ->
-    Read = [read(Name) || {Name, _OrphanMs} <- holt_nif:instances(), not is_excused(Name)],
+    Read = [read(Name) || {Name, _} <- holt_nif:instances(), not holt_ready_excuses:has(Name)],
     Instances = [Instance || #instance{} = Instance <- Read],
     Proven = proven(Count),
     New = [Instance || #instance{actor = A} = Instance <- Instances, not is_map_key(A, Proven)],
@@ -133,21 +133,8 @@ proven(Count) ->
 remember(Count, Instances) ->
     Before = proven(Count),
     Proven = [{Actor, maps:get(Actor, Before, Count)} || #instance{actor = Actor} <- Instances],
+    ok = holt_ready_excuses:note_ready(),
     holt_node_facts:put({?MODULE, proven}, maps:from_list(Proven)).
-
-%% @doc Leaves an instance out of the checks, if one has passed.  This is for an instance that all
-%% nodes start at the same moment, so that none of them would be ready.
--spec excuse(Name :: atom()) -> ok.
-excuse(Name) ->
-    holt_node_facts:put({?MODULE, excused, Name}, has_been_ready()).
-
--spec require(Name :: atom()) -> ok.
-require(Name) ->
-    holt_node_facts:forget({?MODULE, excused, Name}, true).
-
--spec is_excused(Name :: atom()) -> boolean().
-is_excused(Name) ->
-    holt_node_facts:get({?MODULE, excused, Name}) =:= true.
 
 -spec has_been_ready() -> boolean().
 has_been_ready() ->

@@ -88,10 +88,11 @@ await({_Pid, Monitor}) ->
     end.
 
 -spec candidates(Heir :: pid() | none, Instance :: atom(), queues()) -> [node()].
-candidates(none, Instance, [{Target, _, _} | _]) ->
-    case {holt_elsewhere:await_nodes(Instance, holt_deadline:new(?PAUSED_MS)), Target} of
-        {[], {holt_target_singleton, Id}} -> holt_target_singleton:successors(Id);
-        {Nodes, _} -> Nodes
+candidates(none, Instance, [{{Kind, Address}, _, _} | _]) ->
+    Nodes = holt_elsewhere:await_nodes(Instance, holt_deadline:new(?PAUSED_MS)),
+    case Nodes =:= [] andalso erlang:function_exported(Kind, successors, 1) of
+        true -> Kind:successors(Address);
+        false -> Nodes
     end;
 candidates(Heir, _Instance, _Queues) ->
     [node(Heir)].

@@ -59,5 +59,7 @@
 -callback dropped(Address :: term(), Count :: pos_integer(), Why :: term()) -> ok.
 %% For a target that acknowledges casts: logs what a stopping node gives up of one instance.
 -callback dropped_in_stop([{Address :: term(), Count :: pos_integer()}, ...], Why :: term()) -> ok.
+%% The nodes that take a stopping node's casts if no other runs the instance.
+-callback successors(Address :: term()) -> [node()].
 
--optional_callbacks([is_outage/2, behind/3, dropped_in_stop/2]).
+-optional_callbacks([is_outage/2, behind/3, dropped_in_stop/2, successors/1]).

@@ -108,7 +108,7 @@ row(Key, #{mode := Table}) ->
 init(#data{config = #{mode := Table, name := Name} = Config} = Data) ->
     Table = ets:new(Table, [named_table, {read_concurrency, true}]),
     true = ets:insert(Table, [{hosts, Name} || holt_options:is_hosting()]),
-    ok = holt_ready:require(Name),
+    ok = holt_ready_excuses:remove(Name),
     case ask_to_take_part(Data) of
         {take_part, Active} ->
             {ok, ask_later(Active)};
@@ -198,7 +198,7 @@ withdraw(#data{config = #{mode := Table}} = Data) ->
 
 -spec start_parts(#data{}) -> #data{}.
 start_parts(#data{config = #{mode := Table, id := Id} = Config, tree = Tree} = Before) ->
-    ok = holt_ready:excuse(map_get(name, Config)),
+    ok = holt_ready_excuses:add(map_get(name, Config)),
     Data = set_copy(none, Before),
     true = ets:insert(Table, {starting}),
     true = ets:delete(Table, yields),
