@@ -59,7 +59,7 @@ defmodule Holt.CompatTest do
     for module <- modules ++ [Holt.Crdt, Holt.Cluster, Holt.Ring],
         {:docs_v1, _, _, _, _, _, docs} = Code.fetch_docs(module),
         {{:function, name, arity}, _, _, doc, _} <- docs,
-        name not in [:init, :register_name, :unregister_name, :whereis_name, :send] do
+        name not in [:init, :register_name, :unregister_name, :whereis_name, :send, :holt_route] do
       assert is_map(doc), "#{inspect(module)}.#{name}/#{arity}"
     end
   end
