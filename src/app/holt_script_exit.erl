@@ -1,14 +1,19 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Delivers the casts of an Elixir script that ends.  `elixir', `mix' and a release's `eval'
-%% halt the VM without stopping any application, but first run the hooks of `System.at_exit/1'.
+%% @doc Delivers the casts of an Elixir script that ends, and stops its entities that have tasks.
+%% `elixir', `mix' and a release's `eval' halt the VM without stopping any application, but first
+%% run the hooks of `System.at_exit/1'.
 -module(holt_script_exit).
+
+-include_lib("kernel/include/logger.hrl").
 
 -export([install/0]).
 %% For Elixir
 -export([run_last/1, run/1]).
 
 -define(KINDS, [holt_target_entity, holt_target_process, holt_target_singleton]).
+%% The time for an entity to stop, after that for its tasks.
+-define(SHUTDOWN_MS, 5000).
 
 %% @doc Adds the hook if Elixir runs.  A hook cannot be removed, so a VM gets only one.
 -spec install() -> ok.
@@ -33,8 +38,11 @@ run_last(_Status) ->
     at_exit(fun ?MODULE:run/1).
 
 %% @private
+%% A cast may set a task, and the handler of an outcome may cast.
 -spec run(Status :: integer()) -> ok.
 run(_Status) ->
+    ok = await_casts(),
+    ok = stop_tasks(),
     case lists:any(fun has_casts/1, ?KINDS) of
         true -> ok = empty_outbox();
         false -> ok
@@ -43,15 +51,58 @@ run(_Status) ->
     holt_goodbye:await_sent(lists:filter(fun holt_gate:has_gate/1, nodes())).
 
 %% A test may have left casts to an instance that it has stopped.  Those are not waited for.
--spec empty_outbox() -> ok.
-empty_outbox() ->
+-spec await_casts() -> ok.
+await_casts() ->
     case [Name || {Name, _OrphanMs} <- holt_nif:instances(), has_casts(Name)] of
         [] -> ok;
-        [_ | _] -> ok = await_deliveries()
-    end,
-    %% The outbox passes the rest to another node, or logs it.
+        [_ | _] -> await_deliveries()
+    end.
+
+%% The outbox passes the rest to another node, or logs it.
+-spec empty_outbox() -> ok.
+empty_outbox() ->
     ok = supervisor:terminate_child(holt_sup, holt_outbox),
     flush_log().
+
+%% The tasks that do not finish in time are stored as waiting, and so keep their attempts.
+-spec stop_tasks() -> ok.
+stop_tasks() ->
+    ok = holt_task_setup:end_script(),
+    Stopping = [
+        stop_entity(Pid, holt_entity_allowance:replies_ms(Config))
+     || #{sandbox := false} = Config <- holt_entity_config:hosted(),
+        Pid <- holt_task_setup:entities(Config)
+    ],
+    case Stopping of
+        [] ->
+            ok;
+        [_ | _] ->
+            ok = await_exits(maps:from_list(Stopping), lists:max([At || {_, At} <- Stopping])),
+            ok = await_casts(),
+            flush_log()
+    end.
+
+-spec stop_entity(pid(), Ms :: pos_integer()) -> {Monitor :: reference(), holt_deadline:deadline()}.
+stop_entity(Pid, Ms) ->
+    Monitor = monitor(process, Pid),
+    ok = holt_entity_server:part(Pid, part, Ms),
+    {Monitor, holt_deadline:new(Ms + ?SHUTDOWN_MS)}.
+
+-spec await_exits(#{Monitor :: reference() => term()}, holt_deadline:deadline()) -> ok.
+await_exits(Monitors, _Deadline) when map_size(Monitors) =:= 0 ->
+    ok;
+await_exits(Monitors, Deadline) ->
+    receive
+        {'DOWN', Monitor, process, _, _} when is_map_key(Monitor, Monitors) ->
+            await_exits(maps:remove(Monitor, Monitors), Deadline)
+    after holt_deadline:left(Deadline) ->
+        ?LOG_WARNING(
+            "holt: this script ends although ~b entities with tasks have not stopped, so those "
+            "tasks may lose an attempt; check the store, or raise their type's handoff_ms",
+            [map_size(Monitors)],
+            holt_log:meta()
+        )
+    end.
 
 -spec has_casts(InstanceOrKind :: atom()) -> boolean().
 has_casts(Scope) ->

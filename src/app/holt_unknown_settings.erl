@@ -33,9 +33,38 @@ known() ->
 -spec warn() -> ok.
 warn() ->
     Keys = [Key || {Key, _} <- application:get_all_env(holt), is_atom(Key)],
-    lists:foreach(fun warn/1, [Key || Key <- Keys -- known(), not is_module(Key)]).
+    {Modules, Others} = lists:partition(fun is_module/1, Keys -- known()),
+    lists:foreach(fun warn/1, Others),
+    lists:foreach(fun warn_of_module/1, lists:filter(fun ignores_setting/1, Modules)).
 
-%% A module with `use Holt' reads the setting that has its name.
+%% A module with `use Holt' reads the setting that has its name.  So may one that is defined later.
+-spec ignores_setting(module()) -> boolean().
+ignores_setting(Module) ->
+    code:ensure_loaded(Module) =:= {module, Module} andalso
+        not erlang:function_exported(Module, holt_route, 1).
+
+-spec warn_of_module(module()) -> ok.
+warn_of_module(Module) ->
+    Name = holt_error:name(Module),
+    Attributes = Module:module_info(attributes),
+    Behaviours = lists:append([
+        Modules
+     || {Key, Modules} <- Attributes, Key =:= behaviour orelse Key =:= behavior
+    ]),
+    ?LOG_WARNING(
+        "holt: the setting ~ts is ignored; give these options where you start that module~ts",
+        [Name, [advice(Behaviour, Name) || Behaviour <- Behaviours]],
+        holt_log:meta()
+    ).
+
+-spec advice(Behaviour :: module(), Name :: unicode:chardata()) -> unicode:chardata().
+advice('Elixir.Holt.Entity', Name) ->
+    [", as in {", Name, ", store: ...}, or use config :holt, entity_defaults: [store: ...]"];
+advice(holt_entity, _Name) ->
+    ", or put them in the setting entity_defaults";
+advice(_Other, _Name) ->
+    "".
+
 -spec is_module(atom()) -> boolean().
 is_module(Key) ->
     lists:prefix("Elixir.", atom_to_list(Key)) orelse code:which(Key) =/= non_existing.

@@ -25,7 +25,7 @@ call(Callback, Arguments, Name) ->
     catch
         Class:Reason:Stack ->
             _ =
-                holt_log:may_say(Name, callbacks) andalso
+                holt_log:may_say(Name, callbacks, {Reason, Stack}) andalso
                     ?LOG_ERROR(
                         "holt: instance ~ts: the callback ~ts raised ~ts",
                         [

@@ -10,11 +10,14 @@
 %%       ?LOG_NOTICE("holt: ...", [...], holt_log:meta(Name, #{key => Key}))
 %% '''
 %%
+%% A frequent failure must not hide another.  So with {@link may_say/3}, the first line of each kind
+%% of failure in a period is logged beyond that limit, for up to 50 kinds.
+%%
 %% All lines have the domain `[holt]', and most the instance as metadata.  The counts are in a
 %% table that belongs to {@link holt_sup}; without the application nothing is said.
 -module(holt_log).
 
--export([new_table/0, may_say/2, meta/0, meta/2, tally/1, forget/1]).
+-export([new_table/0, may_say/2, may_say/3, end_periods/1, meta/0, meta/2, tally/1, forget/1]).
 -export([instance/1, member/2]).
 -export([show/0, unshow/0]).
 
@@ -25,6 +28,9 @@
 %% Lines about one topic in a period, and how long that is.
 -define(LINES_MAX, 10).
 -define(PERIOD_MS, 10000).
+-define(KINDS_MAX, 50).
+%% The kind of a failure has the tags of its reason down to this depth.
+-define(KIND_DEPTH, 5).
 
 %% The handler that OTP starts, and the name of our filter there.
 -define(HANDLER, default).
@@ -58,13 +64,17 @@ new_table() ->
 %% @doc Is there room for one more line?  It is counted either way.
 -spec may_say(Name :: atom(), topic()) -> boolean().
 may_say(Name, Topic) ->
+    may_say(Name, Topic, none).
+
+%% @doc Returns whether to log a line about a failure.  `Failure' has its reason and stack trace.
+-spec may_say(Name :: atom(), topic(), Failure :: term()) -> boolean().
+may_say(Name, Topic, Failure) ->
     try
-        count(Name, Topic, erlang:monotonic_time(millisecond))
+        count({Name, Topic}, Failure, erlang:monotonic_time(millisecond))
     catch
         error:badarg -> false
     end.
 
-%% Two processes that begin a period at once may both have its first lines.
 %% @doc Returns the fault counters of an instance that the native code does not keep.
 -spec tally(Name :: atom()) -> counters:counters_ref().
 tally(Name) ->
@@ -85,26 +95,75 @@ forget(Name) ->
         error:badarg -> true
     end.
 
--spec count(atom(), topic(), integer()) -> boolean().
-count(Name, Topic, Now) ->
-    Key = {Name, Topic},
-    case ets:lookup(?TABLE, Key) of
-        [{Key, Since, _Lines}] when Now - Since < ?PERIOD_MS ->
-            ets:update_counter(?TABLE, Key, {3, 1}) =< ?LINES_MAX;
-        Former ->
-            true = ets:insert(?TABLE, {Key, Now, 1}),
-            _ = [
-                holt_log_merge:log(
-                    summary_level(Topic),
-                    Name,
-                    node(),
-                    "holt: ~ts: suppressed ~b further messages about ~s",
-                    [{sum, Lines - ?LINES_MAX}, Topic],
-                    #{}
-                )
-             || {_, _, Lines} <- Former, Lines > ?LINES_MAX
-            ],
-            true
+%% A topic's row has the start of its period and its number of lines.  The kinds of that period have
+%% a row each, and so has their number.
+-spec count({atom(), topic()}, Failure :: term(), NowMs :: integer()) -> boolean().
+count(Key, Failure, Now) ->
+    ok = end_period(ets:lookup(?TABLE, Key), Now - ?PERIOD_MS),
+    [Since, Lines] = ets:update_counter(?TABLE, Key, [{2, 0}, {3, 1}], {Key, Now, 0}),
+    case {Lines =< ?LINES_MAX, is_new_kind(Failure, {Key, Since})} of
+        {true, _} ->
+            true;
+        {false, true} ->
+            _ = ets:update_counter(?TABLE, Key, {3, -1}, {Key, Now, 1}),
+            true;
+        {false, false} ->
+            false
+    end.
+
+-spec is_new_kind(Failure :: term(), Period :: term()) -> boolean().
+is_new_kind(none, _Period) ->
+    false;
+is_new_kind(Failure, Period) ->
+    Kind = {kind, Period, erlang:phash2(kind(Failure, ?KIND_DEPTH), 1 bsl 32)},
+    Count = {kind, Period, count},
+    not ets:member(?TABLE, Kind) andalso
+        ets:update_counter(?TABLE, Count, 1, {Count, 0}) =< ?KINDS_MAX andalso
+        ets:insert_new(?TABLE, {Kind, logged}).
+
+%% Keeps the class and the place of a failure, and leaves out its data.
+-spec kind(term(), Depth :: non_neg_integer()) -> term().
+kind(_Term, 0) ->
+    [];
+kind(Tag, _Depth) when is_atom(Tag) ->
+    Tag;
+kind(#{'__exception__' := true, '__struct__' := Module}, _Depth) ->
+    Module;
+kind([{Module, Function, _, Location} | Callers], Depth) when is_atom(Module), is_list(Location) ->
+    [{Module, Function, [Line || {line, Line} <- Location]} | kind(Callers, Depth)];
+kind(Tuple, Depth) when is_tuple(Tuple), tuple_size(Tuple) =< 4 ->
+    [kind(Element, Depth - 1) || Element <- tuple_to_list(Tuple)];
+kind(_Data, _Depth) ->
+    [].
+
+%% @doc Logs how many lines the periods that are over, or all of them, have suppressed.
+-spec end_periods(due | all) -> ok.
+end_periods(Which) ->
+    Now = erlang:monotonic_time(millisecond),
+    Periods = ets:match_object(?TABLE, {'_', '_', '_'}),
+    case Which of
+        due -> end_period(Periods, Now - ?PERIOD_MS);
+        all -> end_period(Periods, Now)
+    end.
+
+%% Of several processes that end a period at once, only one takes its row.  A late one may take that
+%% of the next period, which is then shorter.
+-spec end_period([{{atom(), topic()}, integer(), integer()}], BegunByMs :: integer()) -> ok.
+end_period(Periods, BegunBy) ->
+    Ended = [Row || {Key, Since, _} <- Periods, Since =< BegunBy, Row <- ets:take(?TABLE, Key)],
+    lists:foreach(fun summarize/1, Ended).
+
+-spec summarize({{atom(), topic()}, Since :: integer(), Lines :: integer()}) -> ok.
+summarize({{Name, Topic} = Key, _Since, Lines}) ->
+    IsOfKey = {'=:=', '$1', {const, Key}},
+    _ = ets:select_delete(?TABLE, [{{{kind, {'$1', '_'}, '_'}, '_'}, [IsOfKey], [true]}]),
+    case Lines > ?LINES_MAX of
+        true ->
+            Format = "holt: ~ts: suppressed ~b further messages about ~s",
+            Arguments = [{sum, Lines - ?LINES_MAX}, Topic],
+            holt_log_merge:log(summary_level(Topic), Name, node(), Format, Arguments, #{});
+        false ->
+            ok
     end.
 
 %% A log that hides all lines of a topic should hide their count too.

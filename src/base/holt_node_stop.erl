@@ -25,7 +25,7 @@
 %% Then {@link holt_slow_stop} logs its cause, and {@link holt_cast_forwarder} passes casts on.
 %%
 %% An Elixir script halts its VM without these steps.  {@link holt_script_exit} then delivers its
-%% casts, and takes the last step.
+%% casts, passivates the entities that have tasks, and takes the last step.
 -module(holt_node_stop).
 
 -export([phase/0, has_booted/0, is_stopping/0, is_requested/0, began_ms/0, note_request/0]).

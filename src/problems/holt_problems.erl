@@ -49,6 +49,7 @@
     crowd => term(),
     subscribers => [pid()],
     is_explained => boolean(),
+    is_only_logged => true,
     metadata => logger:metadata()
 }.
 
@@ -110,6 +111,7 @@ handle_info(tick, #data{clocks = Clocks} = Data) ->
     Began = holt_deadline:now_ms(),
     ok = holt_entity_running:sweep(),
     ok = holt_slow_stop:look(),
+    ok = holt_log:end_periods(due),
     Next = look(holt_conditions:take(), Data#data{clocks = holt_clock_offsets:announce(Clocks)}),
     PauseMs = min(?SPACING * (holt_deadline:now_ms() - Began), ?LOOK_MS_MAX),
     _ = erlang:send_after(max(?LOOK_MS, PauseMs), self(), tick),
@@ -121,6 +123,7 @@ handle_info(Message, Data) ->
 %% @private
 -spec terminate(term(), #data{}) -> ok.
 terminate(_Reason, _Data) ->
+    ok = holt_log:end_periods(all),
     case lists:usort([atom_to_list(Kind) || #{kind := Kind} <- open()]) of
         [] ->
             ok;
@@ -134,7 +137,7 @@ look(Conditions, #data{ledger = Before} = Data) ->
     UnixMs = os:system_time(millisecond),
     Findings = findings(Conditions, UnixMs),
     {Lines, Ledger} = holt_problem_ledger:step(Findings, {holt_deadline:now_ms(), UnixMs}, Before),
-    Open = holt_problem_ledger:open(Ledger),
+    Open = [One || One <- holt_problem_ledger:open(Ledger), not is_map_key(is_only_logged, One)],
     lists:foreach(fun log/1, Lines),
     ok = holt_node_facts:put(?MODULE, Open),
     forget_calls(Conditions, Open, Data#data{ledger = Ledger}).
@@ -145,6 +148,7 @@ findings(Conditions, Now) ->
         fun() -> holt_store_problems:find(Conditions) end,
         fun() -> holt_child_problems:find(Conditions) end,
         fun() -> holt_entity_problems:find(Conditions, Now) end,
+        fun() -> holt_task_problems:find(Now) end,
         fun holt_clock_offsets:find/0
     ],
     lists:flatmap(fun(Find) -> find(Find, Now) end, Finders).
@@ -195,5 +199,7 @@ damage(_Key) ->
     "".
 
 -spec metadata(holt_problem_ledger:finding()) -> logger:metadata().
+metadata(#{is_only_logged := true, instance := Instance, metadata := Metadata}) ->
+    holt_log:meta(Instance, Metadata);
 metadata(#{kind := Kind, instance := Instance} = Finding) ->
     holt_log:meta(Instance, (maps:get(metadata, Finding, #{}))#{problem => Kind}).

@@ -35,10 +35,15 @@ find(Conditions) ->
 has_recovered(#{subscribers := Pids}) ->
     Refused = [Pid || {{store_check, _, {Pid, _Hint}}, _} <- holt_conditions:all()],
     lists:any(fun erlang:is_process_alive/1, Pids -- Refused);
-has_recovered(#{kind := Kind}) when Kind =:= store_down; Kind =:= not_hosting ->
-    not holt_node_stop:is_stopping();
+has_recovered(#{key := {Kind, Group}}) when Kind =:= store_down; Kind =:= not_hosting ->
+    not holt_node_stop:is_stopping() andalso is_used(Group);
 has_recovered(_Other) ->
     true.
+
+-spec is_used(group()) -> boolean().
+is_used(Group) ->
+    Users = holt_entity_config:hosted() ++ holt_singleton_sup:all(),
+    lists:member(Group, [holt_entity_store:group(Its) || #{store := Its} <- Users, Its =/= none]).
 
 %% Work that fails for the reason of a failed store check is part of that problem.
 -spec failures(conditions()) -> [{group(), {Source :: term(), Why :: term()}}].

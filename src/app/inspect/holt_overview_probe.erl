@@ -11,6 +11,7 @@
 
 %% A keeper does not answer while a start function runs.
 -define(KEEPER_MS, 500).
+-define(TASKS_MAX, 5).
 
 -type question() ::
     {children, Sup :: atom(), Ids :: [term()]}
@@ -23,6 +24,7 @@
     {starting, Sup :: atom()} => non_neg_integer(),
     {stuck, module(), cast | alarm} => non_neg_integer(),
     {tasks, module()} => non_neg_integer(),
+    {longest_tasks, module()} => [holt_cluster:running_task()],
     %% Present on the node that holds the lease.
     {lease, Id :: term()} => held
 }.
@@ -58,8 +60,16 @@ fact({stuck, Type}) ->
     [{{stuck, Type, Kind}, holt_entity_stuck:count(Type, Kind)} || Kind <- [cast, alarm]];
 fact({tasks, Type}) ->
     case holt_entity_config:find(Type) of
-        {invalid, _NotRunning} -> [];
-        Config -> [{{tasks, Type}, holt_entity_metrics:get(Config, entity_tasks_running)}]
+        {invalid, _NotRunning} ->
+            [];
+        Config ->
+            Longest = [
+                #{id => holt_entity_sandbox:id(Id), name => Name, node => node(), since => Since}
+             || #{id := Id, name := Name, since := Since} <-
+                    holt_running_tasks:longest(Type, ?TASKS_MAX)
+            ],
+            Count = holt_entity_metrics:get(Config, entity_tasks_running),
+            [{{tasks, Type}, Count}, {{longest_tasks, Type}, Longest}]
     end;
 fact(_Other) ->
     [].

@@ -8,6 +8,7 @@
 
 %% A node may be in several states at once, one for each instance.  The first of these counts.
 -define(STATES, [no_answer, up, holtd, indirect, suspect, stopped, lost, never_seen]).
+-define(TASKS_MAX, 5).
 
 -type instance() :: holt_overview:instance().
 -type answers() :: holt_overview:answers().
@@ -79,7 +80,7 @@ instance(#{title := Title, kind := Kind, error := Reason}, _Answers) ->
         down => []
     };
 instance(#{title := Title, kind := Kind, members := Members} = Instance, Answers) ->
-    (maps:with([store], Instance))#{
+    (maps:merge(maps:with([store], Instance), longest_tasks(Title, Answers)))#{
         name => Title,
         kind => Kind,
         state => instance_state(Instance),
@@ -115,6 +116,19 @@ work(#{kind := entity, title := Type}, Answers) ->
     end;
 work(_Instance, _Answers) ->
     [].
+
+-spec longest_tasks(Title :: term(), answers()) ->
+    #{longest_tasks => [holt_cluster:running_task()]}.
+longest_tasks(Title, Answers) ->
+    Ranked = [
+        {Since, Task}
+     || Node <- maps:keys(Answers),
+        #{since := Since} = Task <- fact({longest_tasks, Title}, Node, Answers, [])
+    ],
+    case lists:sublist(lists:sort(Ranked), ?TASKS_MAX) of
+        [] -> #{};
+        First -> #{longest_tasks => [Task || {_Since, Task} <- First]}
+    end.
 
 -spec fact(Key :: tuple(), node(), answers(), Default :: term()) -> term().
 fact(Key, Node, Answers, Default) ->

@@ -29,8 +29,7 @@ format(#{instances := Instances, nodes := Nodes, problems := Problems}) ->
 
 -spec problem(holt_cluster:problem()) -> text().
 problem(#{kind := Kind, node := Node, since := Ms, message := Message}) ->
-    Since = calendar:system_time_to_rfc3339(Ms div 1000, [{offset, "Z"}]),
-    io_lib:format("PROBLEM ~s on ~ts since ~s~n  ~ts~n", [Kind, Node, Since, Message]).
+    io_lib:format("PROBLEM ~s on ~ts since ~s~n  ~ts~n", [Kind, Node, time(Ms), Message]).
 
 -spec instance(instance()) -> text().
 instance(#{state := {unreadable, _}} = Instance) ->
@@ -42,7 +41,7 @@ instance(#{members := Members} = Instance) ->
         [member(Node, Notes), state(State, Notes) | [number(Column, Counts) || Column <- Columns]]
      || #{node := Node, state := State, notes := Notes, counts := Counts} <- Members
     ],
-    [heading(Instance), table([Head | Rows]), down(Instance), stuck(Instance)].
+    [heading(Instance), table([Head | Rows]), down(Instance), tasks(Instance), stuck(Instance)].
 
 %%--------------------------------------------------------------------
 %% The heading
@@ -134,6 +133,20 @@ down(#{down := Down, counts := #{down := Total}}) ->
     More = Total - length(Down),
     Rest = [io_lib:format("  ... and ~b more~n", [More]) || More > 0],
     [$\n, table([["down", "member", "why"] | Rows]), Rest].
+
+-spec tasks(instance()) -> text().
+tasks(#{longest_tasks := Tasks}) ->
+    Rows = [
+        [show(Name, ?LABEL_MAX), show(Id, ?LABEL_MAX), atom_to_list(Node), time(Since)]
+     || #{name := Name, id := Id, node := Node, since := Since} <- Tasks
+    ],
+    [$\n, table([["longest tasks", "entity", "member", "since"] | Rows])];
+tasks(_Instance) ->
+    [].
+
+-spec time(UnixMs :: integer()) -> string().
+time(Ms) ->
+    calendar:system_time_to_rfc3339(Ms div 1000, [{offset, "Z"}]).
 
 -spec stuck(instance()) -> text().
 stuck(#{counts := #{stuck_casts := Casts, stuck_alarms := Alarms}}) when Casts + Alarms > 0 ->

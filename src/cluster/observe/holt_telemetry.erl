@@ -281,7 +281,7 @@ call(Event, Measurements, Metadata, Name, Setting) ->
             ok;
         {raised, Class, Reason, Stack} ->
             _ =
-                holt_log:may_say(Name, callbacks) andalso
+                holt_log:may_say(Name, callbacks, {Reason, Stack}) andalso
                     ?LOG_ERROR(
                         "holt: instance ~ts: the telemetry handler for ~ts raised ~ts",
                         [

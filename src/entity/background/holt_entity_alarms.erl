@@ -5,7 +5,8 @@
 %%
 %% Every `poll_ms' each node gets the due alarms from its {@link holt_poller}, and wakes the ids
 %% that hash to it, unless another cluster has the {@link holt_entity_lease}.  An alarm stays in the
-%% store until its handler's result is saved, so a failed one is found again.
+%% store until its handler's result is saved, so a failed one is found again.  A row whose task runs
+%% in another cluster is left alone ({@link holt_task_marks}).
 %%
 %% `all' begins with the oldest alarm.  `recent' takes only those that have become due since its
 %% last poll, so a backlog or failing alarms do not delay a new one.  `undated' finds the rows that
@@ -155,13 +156,19 @@ sweep(After, #{result := {ok, Found}}, #sweep{config = Config, now = Now} = Swee
             true -> lists:last(Rows);
             false -> {Now + 1, <<>>}
         end,
-    Ready = holt_alarm_table:found(Config, {After, Last}, own(Rows, Sweep)),
+    Own = own(Rows, Sweep),
+    ok = look_for_strangers(Own, Config),
+    Ready = holt_alarm_table:found(Config, {After, Last}, Own),
     case wake_all(if_allowed(Ready, Config), Sweep) of
         {ok, Next} when IsFull -> go_on(After =:= holt_alarm_memory:start(), Last, Next);
         _FinishedOrLate -> ok
     end;
 sweep(_After, #{result := {error, Why}}, _Sweep) ->
     {error, Why}.
+
+-spec look_for_strangers(Own :: [row()], config()) -> ok.
+look_for_strangers([], _Config) -> ok;
+look_for_strangers(_Own, Config) -> holt_task_hosts:look(Config).
 
 -spec go_on(WasFirstPage :: boolean(), Last :: row(), #sweep{}) -> ok | {error, term()}.
 go_on(true, Last, #sweep{config = Config} = Sweep) ->
@@ -203,7 +210,8 @@ scan(After, PauseMs, #sweep{config = #{store := Store, poll_ms := Ms}, now = Now
     end.
 
 -spec own([row()], #sweep{}) -> [row()].
-own(Alarms, #sweep{config = #{supervisor := Sup} = Config}) ->
+own(Rows, #sweep{config = #{supervisor := Sup} = Config}) ->
+    Alarms = [Row || {_Due, Key} = Row <- Rows, not holt_entity_key:is_of_sandbox(Key)],
     [
         {Due, Key}
      || Alarms =/= [] andalso holt_entity_lease:may_wake(Config),
@@ -256,8 +264,22 @@ without_slow(#sweep{config = #{store := Store}} = Sweep) ->
     end.
 
 %% @private
+%% A row that is left alone is looked at less and less often, and at once when a mark has ended.
 -spec wake(config(), row(), wake | tend) -> ok.
-wake(#{name := Name} = Config, {Due, Key} = Row, How) ->
+wake(Config, {_Due, Key} = Row, How) ->
+    case holt_task_hosts:is_elsewhere(Config, Key) of
+        false ->
+            wake_entity(Config, Row, How);
+        true ->
+            none = holt_alarm_table:answered(Config, Row, {ok, {later, infinity}}),
+            ok;
+        unknown ->
+            none = holt_alarm_table:answered(Config, Row, timeout),
+            ok
+    end.
+
+-spec wake_entity(config(), row(), wake | tend) -> ok.
+wake_entity(#{name := Name} = Config, {Due, Key} = Row, How) ->
     {ok, Id} = holt_entity_key:decode(Key),
     case ask(How, {Name, Id}) of
         {ok, Answer} ->

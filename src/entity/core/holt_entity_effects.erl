@@ -23,7 +23,8 @@
 %% A handler's `receive' may have taken the message of a timer that is so late.
 -define(LOST_MS, 100).
 
--type timer() :: idle | alarm | task | timeout | deferred | tidy | stall | wait | part | leave.
+-type timer() ::
+    idle | alarm | task | outcomes | timeout | deferred | tidy | stall | wait | part | leave.
 %% A message to the courier of a stream.  It waits in the writer as a reply does, so the courier
 %% gets it when the row is stored, even during a later callback, and never if the save fails.
 -type release() :: {holt_stored_casts:stream(), holt_stored_cast_sender:order()}.

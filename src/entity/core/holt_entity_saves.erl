@@ -74,7 +74,7 @@ finished(Number, #saves{done = Done, unsaved = Unsaved, peak = Peak} = Saves) ->
 failed(Number, #saves{done = Done} = Saves) ->
     Saves#saves{done = max(Number, Done), has_failed = true}.
 
--spec is_done(Number :: pos_integer(), saves()) -> boolean().
+-spec is_done(Number :: non_neg_integer(), saves()) -> boolean().
 is_done(Number, #saves{done = Done}) -> Number =< Done.
 
 -spec last_write(saves()) -> non_neg_integer().

@@ -14,7 +14,7 @@
 -export([time/2, first/1, earliest/1, indexed/2, next/4, is_due/3, mark/2, paused/1, failures/2]).
 -export([set/3, pause/4, pause/5, pause_ms/3, resume/2, adopt/3]).
 -export([tasks/1, has_tasks/1, taken/1, starts/1, load_tasks/2, set_tasks/2, take/2, give_back/2]).
--export([without_outcomes/1]).
+-export([outcomes/2, without_outcomes/1]).
 
 -export_type([schedule/0, key/0, task_change/0]).
 
@@ -388,6 +388,16 @@ take(Names, #{schedule := #schedule{taken = Taken} = Schedule} = Row) ->
 -spec give_back(Names :: [term()], row()) -> row().
 give_back(Names, #{schedule := #schedule{taken = Taken} = Schedule} = Row) ->
     Row#{schedule := with_first(Schedule#schedule{taken = maps:without(Names, Taken)})}.
+
+%% @doc Returns the finished tasks, but for those whose handler has a pause.
+-spec outcomes(Now :: integer(), row()) -> [{Name :: term(), holt_entity_tasks:task()}].
+outcomes(Now, #{schedule := #schedule{tasks = Tasks, pauses = Pauses}}) ->
+    [
+        Entry
+     || {Name, Task} = Entry <- maps:to_list(Tasks),
+        is_finished(Task),
+        not_before({task, Name}, Now, Pauses) =:= Now
+    ].
 
 -spec without_outcomes(row()) -> row().
 without_outcomes(#{schedule := Schedule} = Row) ->

@@ -76,10 +76,17 @@ is_to_come(Key, #machine{now = #now{unix_ms = Now}} = Machine) ->
 time(Key, #machine{state = State}) ->
     holt_entity_schedule:time(Key, holt_entity_state:row(State)).
 
-%% @doc Returns the first alarm that was due at a time, and is neither held nor one of these.
+%% @doc Returns the first alarm that was due at a time and goes ahead of requests, except for these.
 -spec next(UnixMs :: integer(), Except :: #{key() => term()}, #machine{}) -> key() | none.
-next(Until, Except, #machine{state = State, held = Held, now = #now{unix_ms = Now}}) ->
-    holt_entity_schedule:next(Until, Now, maps:merge(Held, Except), holt_entity_state:row(State)).
+next(Until, Except, #machine{state = State, held = Held, now = #now{unix_ms = Now}} = Machine) ->
+    Row = holt_entity_state:row(State),
+    case holt_entity_schedule:first(Row) =< Now of
+        true ->
+            Behind = maps:merge(Held, holt_task_outcomes:in_turns(Machine)),
+            holt_entity_schedule:next(Until, Now, maps:merge(Behind, Except), Row);
+        false ->
+            none
+    end.
 
 %% @doc Notes a batch of casts: at its arrival, since it may be set aside for a turn or a place, and
 %% at its end, when its sender may have more requests.

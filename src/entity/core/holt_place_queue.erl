@@ -5,11 +5,19 @@
 %%
 %% An entity may stop while it waits, as when its state expires or a call crashes it.  Its entry
 %% then stays vacant for its successor, until its turn has come.
+%%
+%% Tasks for which the queue is too long come back after a pause.  They get times one after another,
+%% so that a few come back soon and many come back at a steady rate.
 -module(holt_place_queue).
 
--export([new/1, ask/3, leave/2, grant/1, is_placed/2, waiting/2]).
+-export([new/1, ask/3, leave/2, grant/1, is_placed/2, waiting/2, put_off/3]).
 
 -export_type([queue/0, kind/0, work/0]).
+
+%% The shortest pause of a task that has been put off before, and the time between two such tasks.
+%% Each of them costs a write if the queue is still too long.
+-define(PAUSE_MS, 2000).
+-define(SPACING_MS, 10).
 
 -type kind() :: alarm | cast.
 %% What an entity asks for, and the key that its successor has too.
@@ -23,7 +31,9 @@
         gb_trees:tree(number_in_line(), {waiting, Entity :: term(), work()} | {vacant, term()}),
     vacancies = #{} :: #{Key :: term() => number_in_line()},
     counts = #{alarm => 0, cast => 0} :: #{kind() => non_neg_integer()},
-    next = 0 :: non_neg_integer()
+    next = 0 :: non_neg_integer(),
+    %% When the last task that has been put off comes back.
+    back_at = none :: integer() | none
 }).
 
 -opaque queue() :: #queue{}.
@@ -92,3 +102,13 @@ is_placed(Entity, #queue{entities = Entities}) ->
 -spec waiting(kind(), queue()) -> non_neg_integer().
 waiting(Kind, #queue{counts = Counts}) ->
     map_get(Kind, Counts).
+
+%% @doc Returns the pause of a task for which the queue is too long.
+-spec put_off(MaxMs :: pos_integer(), NowMs :: integer(), queue()) -> {pos_integer(), queue()}.
+put_off(MaxMs, Now, #queue{back_at = none} = Queue) ->
+    put_off(MaxMs, Now, Queue#queue{back_at = Now});
+put_off(MaxMs, Now, #queue{back_at = Last} = Queue) ->
+    case max(?PAUSE_MS, Last + ?SPACING_MS - Now) of
+        Ms when Ms =< MaxMs -> {Ms, Queue#queue{back_at = Now + Ms}};
+        _Longer -> {MaxMs, Queue}
+    end.

@@ -5,11 +5,13 @@
 %%
 %% A type without alarms and expiry has due rows only for stored casts.  So a node claims its lease
 %% only from when it has written such a row, or has found one.
+%%
+%% The same process renews the marks of the types that run tasks ({@link holt_task_hosts}).
 -module(holt_entity_lease).
 
 -behaviour(gen_server).
 
--export([may_wake/1, note_due_row/1, review/1, release/1]).
+-export([may_wake/1, note_due_row/1, note_task/1, review/1, release/1]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(RELEASE_MS, 500).
@@ -33,7 +35,11 @@
     last_claim = none :: holt_store_features:claim() | none
 }).
 
--record(data, {started :: integer(), types = #{} :: #{module() => #type{}}}).
+-record(data, {
+    started :: integer(),
+    types = #{} :: #{module() => #type{}},
+    marks = holt_task_hosts:new() :: holt_task_hosts:renewals()
+}).
 
 %% @doc Returns whether this node is to wake the entities whose rows it has found due.  Without the
 %% lease it claims that first, since its next claim could come after the next poll.
@@ -55,6 +61,14 @@ note_due_row(#{host := Table} = Config) ->
     case is_wanted(Config) orelse not ets:insert_new(Table, {wanted}) of
         true -> ok;
         false -> review(Config)
+    end.
+
+%% @doc Notes that the type is about to run a task.
+-spec note_task(config()) -> ok.
+note_task(Config) ->
+    case holt_task_hosts:is_news(Config) of
+        true -> cast({task, Config}, Config);
+        false -> ok
     end.
 
 %% @doc Begins or ends the claims, if this member has begun or ceased to take entities.
@@ -176,12 +190,15 @@ handle_cast({review, Config}, Data) ->
 handle_cast({release, Config, Claim}, Data) ->
     Type = find(Config, Data),
     wait(store(Type#type{at = holt_deadline:new(0), last_claim = Claim}, Data));
+handle_cast({task, Config}, #data{marks = Marks} = Data) ->
+    wait(Data#data{marks = holt_task_hosts:add(Config, Marks)});
 handle_cast(_Message, Data) ->
     wait(Data).
 
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}, timeout()}.
-handle_info(timeout, #data{types = Types} = Data) ->
+handle_info(timeout, #data{types = Types, marks = Marks} = Before) ->
+    Data = Before#data{marks = holt_task_hosts:renew(Marks)},
     Now = holt_deadline:new(0),
     Due = [Type || #type{at = At} = Type <- maps:values(Types), At =< Now],
     Planned = [{plan(Now, Type), Type} || Type <- lists:sublist(Due, ?CLAIMS_MAX)],
@@ -192,9 +209,9 @@ handle_info(_Message, Data) ->
 
 %% The timeout comes only when the mailbox is empty, so a statement takes every claim that is due.
 -spec wait(#data{}) -> {noreply, #data{}, timeout()}.
-wait(#data{types = Types} = Data) ->
-    Times = [holt_deadline:left(At) || #type{at = At} <- maps:values(Types)],
-    {noreply, Data, lists:min([infinity | Times])}.
+wait(#data{types = Types, marks = Marks} = Data) ->
+    Times = holt_task_hosts:due(Marks) ++ [At || #type{at = At} <- maps:values(Types)],
+    {noreply, Data, lists:min([infinity | lists:map(fun holt_deadline:left/1, Times)])}.
 
 -spec find(config(), #data{}) -> #type{}.
 find(#{name := Name, host := HostName} = Config, #data{types = Types}) ->

@@ -32,6 +32,8 @@ notice(#{name := Name}, Id, {task_failed, Task, Why, {Attempt, _Of} = Attempts})
     ok = event(Name, Id, task_failure, #{count => 1, failures => Attempt}, Metadata),
     ok = holt_entity_failures:note(Name, Id, Why),
     task_failed(Name, Id, Task, Why, Attempts);
+notice(#{name := Name}, Id, {task_failed_in_stop, Task, Why}) ->
+    task_failed_in_stop(Name, Id, Task, Why);
 notice(#{name := Name}, Id, {discarded, What}) ->
     discarded(Name, Id, What);
 notice(#{name := Name}, Id, overloaded) ->
@@ -63,7 +65,7 @@ failed(Name, Id, Why) ->
 -spec failed_alone(module(), Id :: term(), holt_entity:failure()) -> ok.
 failed_alone(Name, Id, Why) ->
     _ =
-        may_say(Name, Id, states) andalso
+        may_say(Name, Id, states, Why) andalso
             ?LOG_ERROR(
                 "holt: entity ~ts stops and keeps its stored state: ~ts",
                 [subject(Name, Id), explain(Why)],
@@ -73,7 +75,7 @@ failed_alone(Name, Id, Why) ->
 
 -spec stored_state_altered(module(), Id :: term()) -> ok.
 stored_state_altered(Name, Id) ->
-    case may_say(Name, Id, callbacks) of
+    case may_say(Name, Id, callbacks, stored_state_altered) of
         true ->
             ?LOG_WARNING(
                 "holt: entity ~ts: code_change/3 has altered the stored state without a new "
@@ -100,7 +102,7 @@ version_kept(Name, Version) ->
 -spec after_save_failed(module(), Id :: term(), holt_entity:failure()) -> ok.
 after_save_failed(Name, Id, Why) ->
     _ =
-        may_say(Name, Id, callbacks) andalso
+        may_say(Name, Id, callbacks, Why) andalso
             ?LOG_ERROR(
                 "holt: entity ~ts goes on, although its after_save/1 has failed: ~ts",
                 [subject(Name, Id), explain(Why)],
@@ -141,7 +143,7 @@ alarm_failed(Name, Id, Key, Why, Figures) ->
 
 -spec task_failed(module(), Id :: term(), Task :: term(), term(), {integer(), integer()}) -> ok.
 task_failed(Name, Id, Task, Why, {Attempt, Of}) ->
-    case may_say(Name, Id, callbacks) of
+    case may_say(Name, Id, callbacks, {Attempt =:= Of, Why}) of
         true ->
             ?LOG_ERROR(
                 "holt: entity ~ts: its task ~ts has failed in attempt ~b of ~b: ~ts",
@@ -152,10 +154,23 @@ task_failed(Name, Id, Task, Why, {Attempt, Of}) ->
             ok
     end.
 
-%% The entity's crashes may have used up the rate limit of `states'.
+-spec task_failed_in_stop(module(), Id :: term(), Task :: term(), Why :: term()) -> ok.
+task_failed_in_stop(Name, Id, Task, Why) ->
+    case may_say(Name, Id, callbacks, {in_stop, Why}) of
+        true ->
+            ?LOG_NOTICE(
+                "holt: entity ~ts: its task ~ts has failed while this node stops, and will run "
+                "again without using an attempt: ~ts",
+                [subject(Name, Id), holt_error:show(Task, 10), explain(Why)],
+                meta(Name, Id, #{reason => Why})
+            );
+        false ->
+            ok
+    end.
+
 -spec task_paused(module(), Id :: term(), holt_entity_schedule:key(), term(), map()) -> ok.
 task_paused(Name, Id, Key, Why, #{backoff_ms := Ms}) ->
-    case may_say(Name, Id, callbacks) of
+    case may_say(Name, Id, callbacks, {paused, Why}) of
         true ->
             ?LOG_ERROR(
                 "holt: entity ~ts keeps failing while ~ts runs, so that task pauses for ~b ms; "
@@ -176,7 +191,7 @@ repeated(Key, _Why) ->
 -spec alarm_survived(module(), Id :: term(), holt_entity_schedule:key(), term(), integer()) -> ok.
 alarm_survived(Name, Id, Key, Why, Ms) ->
     _ =
-        may_say(Name, Id, states) andalso
+        may_say(Name, Id, states, Why) andalso
             ?LOG_ERROR(
                 "holt: entity ~ts keeps its state, and runs ~ts again in ~b ms: ~ts",
                 [subject(Name, Id), repeated(Key, Why), Ms, explain(Why)],
@@ -187,7 +202,7 @@ alarm_survived(Name, Id, Key, Why, Ms) ->
 -spec context_failed(Type :: module(), module(), Function :: atom(), Why :: term()) -> ok.
 context_failed(Name, Module, Function, Why) ->
     _ =
-        holt_log:may_say(Name, callbacks) andalso
+        holt_log:may_say(Name, callbacks, Why) andalso
             ?LOG_WARNING(
                 "holt: entity type ~ts: a request goes on although ~s of the context module ~ts "
                 "has failed: ~ts",
@@ -216,7 +231,7 @@ is_in_outage(Name) ->
 -spec dropped(module(), Id :: term(), Count :: pos_integer(), Why :: term()) -> ok.
 dropped(Name, Id, Count, Why) ->
     _ =
-        may_say(Name, Id, messages) andalso
+        may_say(Name, Id, messages, {dropped, Why}) andalso
             ?LOG_ERROR(
                 "holt: entity ~ts: gave up delivering ~b casts: ~ts",
                 [subject(Name, Id), Count, explain(Why)],
@@ -246,7 +261,7 @@ when
 cast_failed({Name, Id}, {Type, To}, Why, #{failures := Failures, casts := Count} = Figures) ->
     Metadata = #{receiver => {Type, holt_entity_sandbox:id(To)}, reason => Why},
     ok = event(Name, Id, cast_failure, Figures#{count => 1}, Metadata),
-    case not is_in_outage(Name) andalso may_say(Name, Id, messages) of
+    case not is_in_outage(Name) andalso may_say(Name, Id, messages, Why) of
         true ->
             ?LOG_WARNING(
                 "holt: entity ~ts: a stored cast to ~ts has failed and will be repeated "
@@ -265,7 +280,7 @@ summary(Why) -> explain(Why).
 
 -spec casts_not_stored(module(), Id :: term(), Max :: pos_integer()) -> ok.
 casts_not_stored(Name, Id, Max) ->
-    case may_say(Name, Id, messages) of
+    case may_say(Name, Id, messages, casts_not_stored) of
         true ->
             ?LOG_WARNING(
                 "holt: entity ~ts: the casts of a callback do not fit into a row of ~b bytes, "
@@ -328,9 +343,10 @@ shared_table(Name) ->
     ).
 
 %% A test that has ended has taken its connection with it.
--spec may_say(module(), Id :: term(), messages | states | callbacks) -> boolean().
-may_say(Name, Id, Topic) ->
-    not holt_entity_sandbox:is_closed(Id) andalso holt_log:may_say(Name, Topic).
+-spec may_say(module(), Id :: term(), messages | states | callbacks, Failure :: term()) ->
+    boolean().
+may_say(Name, Id, Topic, Failure) ->
+    not holt_entity_sandbox:is_closed(Id) andalso holt_log:may_say(Name, Topic, Failure).
 
 -spec meta(module(), Id :: term(), map()) -> logger:metadata().
 meta(Name, Id, More) ->

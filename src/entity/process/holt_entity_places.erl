@@ -13,7 +13,7 @@
 
 -export([child_specs/1, start_link/1]).
 %% For entities
--export([for_tasks/1, watch/1, ask/2, ask_again/2, leave/1]).
+-export([for_tasks/1, watch/1, ask/2, ask_again/2, leave/1, put_off/2]).
 %% For the poller
 -export([room/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
@@ -79,6 +79,15 @@ ask_again(#{places := Name}, _Question) -> gen_server:cast(Name, {ask_again, sel
 leave(#{places := Name}) ->
     gen_server:cast(Name, {leave, self()}).
 
+%% @doc Returns after how long a task that got `queue_is_long' is to ask again.
+-spec put_off(config(), MaxMs :: pos_integer()) -> pos_integer().
+put_off(#{places := Name}, MaxMs) ->
+    try
+        gen_server:call(Name, {put_off, MaxMs}, infinity)
+    catch
+        exit:_Restarting -> MaxMs
+    end.
+
 %% @doc Returns how many further entities may be woken for their alarms.
 -spec room(config()) -> non_neg_integer() | infinity.
 room(#{concurrency := infinity}) ->
@@ -92,7 +101,11 @@ init(#{concurrency := Places} = Config) ->
     {ok, publish(#data{config = Config, queue = holt_place_queue:new(Places)})}.
 
 %% @private
--spec handle_call(room, gen_server:from(), #data{}) -> {reply, non_neg_integer(), #data{}}.
+-spec handle_call(room | {put_off, pos_integer()}, gen_server:from(), #data{}) ->
+    {reply, non_neg_integer(), #data{}}.
+handle_call({put_off, MaxMs}, _From, #data{queue = Queue} = Data) ->
+    {Ms, Next} = holt_place_queue:put_off(MaxMs, holt_deadline:now_ms(), Queue),
+    {reply, Ms, Data#data{queue = Next}};
 handle_call(room, _From, #data{queue = Queue} = Data) ->
     {reply, max(0, ?ALARMS_MAX - holt_place_queue:waiting(alarm, Queue)), Data}.
 

@@ -70,6 +70,7 @@ order(Number, {Step, Name, Task, Source}, #{name := Type} = Config, Id, Runners)
         source = Source
     },
     Options = [{monitor, [{tag, {?MODULE, Number}}]}],
+    ok = holt_task_setup:note_entity(Config),
     {Pid, Monitor} = spawn_opt(?MODULE, init, [Step, Runner], Options),
     ok = holt_sandbox_work:note(Id, {task, {Pid, {Type, Id}, os:system_time(millisecond)}}),
     Runners#{Number => {Pid, Monitor, Name}}.
@@ -117,15 +118,21 @@ prepare(#runner{config = Config, task = #{call := Call}} = Runner) ->
 
 %% Tasks have a line of their own, in which they count as alarms: both can also wait in the store.
 -spec await_place(holt_entity_config:config(), #runner{}) -> ok.
-await_place(Places, #runner{source = Source} = Runner) ->
+await_place(#{poll_ms := PollMs} = Places, #runner{source = Source, task = Task} = Runner) ->
     ok = holt_entity_places:watch(Places),
     Question = holt_entity_places:ask(Places, {alarm, Source}),
     receive
-        {holt_entity_places, granted, Question} -> offer(Runner);
-        {holt_entity_places, queue_is_long} -> conclude(no_place, Runner);
-        {holt_entity_places, _, process, _, _} -> conclude(no_place, Runner);
-        {dismiss, _Why} -> ok;
-        {'DOWN', _, process, _, _} -> ok
+        {holt_entity_places, granted, Question} ->
+            offer(Runner);
+        {holt_entity_places, queue_is_long} ->
+            MaxMs = holt_entity_tasks:backoff_ms(Task, PollMs, Source),
+            conclude({no_place, holt_entity_places:put_off(Places, MaxMs)}, Runner);
+        {holt_entity_places, _, process, _, _} ->
+            conclude({no_place, PollMs}, Runner);
+        {dismiss, _Why} ->
+            ok;
+        {'DOWN', _, process, _, _} ->
+            ok
     end.
 
 %% On a node that is stopping, the task waits for its entity's stop.  That may never come, if
@@ -137,7 +144,7 @@ offer(#runner{config = Config} = Runner) ->
             receive
                 {dismiss, _Why} -> ok;
                 {'DOWN', _, process, _, _} -> ok
-            after ?STOP_MS -> conclude(no_place, Runner)
+            after ?STOP_MS -> conclude({no_place, map_get(poll_ms, Config)}, Runner)
             end;
         Host ->
             report({ready, Host}, 0, Runner)
@@ -166,14 +173,23 @@ run(#runner{config = Config, task = #{timeout := Timeout}} = Runner) ->
     Began = erlang:monotonic_time(),
     ok = emit(task_start, #{count => 1}, #{}, Runner),
     Worker = spawn_link(?MODULE, work, [self(), Runner]),
-    ok = holt_entity_metrics:add(Config, entity_tasks_running, 1),
+    Entry = holt_running_tasks:add(Config, {Runner#runner.id, Runner#runner.name}, Timeout, Worker),
+    ok = holt_entity_lease:note_task(Config),
     End = watch(Worker, none, Timeout, Runner),
-    ok = holt_entity_metrics:add(Config, entity_tasks_running, -1),
+    ok = holt_running_tasks:remove(Config, Entry),
     Duration = erlang:monotonic_time() - Began,
     ok = emit(task_stop, #{duration => Duration}, #{result => result(End)}, Runner),
     case End of
         {dismissed, _Why} -> ok;
-        Report -> conclude(Report, Runner)
+        {failed, Why} -> conclude(failure(Why, Config), Runner);
+        Returned -> conclude(Returned, Runner)
+    end.
+
+-spec failure(Why :: term(), holt_entity_config:config()) -> report().
+failure(Why, Config) ->
+    case holt_node_stop:is_requested() orelse holt_task_setup:is_stopping(Config) of
+        true -> {failed_in_stop, Why};
+        false -> {failed, Why}
     end.
 
 %% Returns when the worker has exited.  After its report it only waits for its casts.

@@ -3,7 +3,9 @@
 %% @doc What {@link holt_entity_tasks} has to know of this node, its code and the other members.
 -module(holt_task_setup).
 
--export([check/3, complete/3, host/1, hosts/2, find_function/1]).
+-export([check/3, complete/3, host/1, hosts/2, find_function/1, is_stopping/1]).
+%% For the end of a script
+-export([note_entity/1, end_script/0, entities/1]).
 
 -include("../core/holt_entity.hrl").
 
@@ -35,16 +37,52 @@ find_function({Module, Function, Arguments}) ->
 -spec complete(setting(), #run{}, config()) -> setting().
 complete(Setting, #run{metadata = Metadata}, Config) ->
     Context = holt_entity_carrier:capture(Config),
+    ok = note_entity(Config),
     Setting#{context := Context, metadata := Metadata, host := host(Config)}.
 
-%% @doc Returns this member, or `none' if it is stopping and so starts no task.
+%% @doc Returns this member, or `none' if it is stopping and so starts no task.  The member's mark
+%% goes to the store beside the row that names it, which a slow store makes due on arrival.
 -spec host(config()) -> holt_entity_tasks:host() | none.
-host(#{name := Type} = Config) ->
-    IsStopping = holt_node_stop:is_stopping() orelse holt_entity_drain:has_begun(Type),
-    case actors([node()], Config) of
-        [Own] when not IsStopping -> Own;
-        _ -> none
+host(Config) ->
+    case {actors([node()], Config), is_stopping(Config)} of
+        {[Own], false} ->
+            ok = holt_entity_lease:note_task(Config),
+            Own;
+        _ ->
+            none
     end.
+
+-spec is_stopping(config()) -> boolean().
+is_stopping(#{name := Type}) ->
+    holt_node_stop:is_stopping() orelse holt_entity_drain:has_begun(Type) orelse
+        holt_node_facts:get({?MODULE, script_ends}) =:= true.
+
+%% @doc Lets no further task start on this node.
+-spec end_script() -> ok.
+end_script() ->
+    holt_node_facts:put({?MODULE, script_ends}, true).
+
+%% @doc Notes that the calling entity has a task.
+-spec note_entity(config()) -> ok.
+note_entity(#{name := Type}) ->
+    case put(?MODULE, has_task) of
+        undefined -> holt_node_facts:put({?MODULE, has_task, Type}, true);
+        has_task -> ok
+    end.
+
+%% @doc Returns the entities of this node that have had a task since they were activated.
+-spec entities(config()) -> [pid()].
+entities(#{name := Type, host := Host}) ->
+    [
+        Pid
+     || holt_node_facts:get({?MODULE, has_task, Type}) =:= true,
+        Parent <- [whereis(Host)],
+        is_pid(Parent),
+        {links, Links} <- [process_info(Parent, links)],
+        Pid <- Links,
+        {dictionary, Dictionary} <- [process_info(Pid, dictionary)],
+        lists:keymember(?MODULE, 1, Dictionary)
+    ].
 
 %% @doc Returns the hosts of a row's running tasks that do not count as lost.
 -spec hosts(holt_entity_row:row(), config()) -> [holt_entity_tasks:host()].

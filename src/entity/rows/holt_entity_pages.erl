@@ -74,12 +74,13 @@ has_prefix(Key, Prefix) ->
 position(#{rank := Rank, key := Key}) ->
     {Rank, Key}.
 
-%% @doc Returns the entry of a row, or nothing if it has no state.
+%% @doc Returns the entry of a row, or nothing if it has no state or a test has left it.
 -spec entry(config(), holt_store:query(), holt_store:row()) -> [entry()].
-entry(Config, #{read := Read}, #{key := Key} = Row) ->
+entry(#{sandbox := IsSandbox} = Config, #{read := Read}, #{key := Key} = Row) ->
     [
         #{id => Id, position => position(Row), stored => Stored}
-     || Stored <- [stored(Config, Read, Row)],
+     || IsSandbox orelse not holt_entity_key:is_of_sandbox(Key),
+        Stored <- [stored(Config, Read, Row)],
         Stored =/= none,
         {ok, Id} <- [holt_entity_key:decode(Key)]
     ].

@@ -30,7 +30,9 @@ page(#{store := Store} = Config, Query, Deadline, Attempts) ->
     Rows = holt_entity_pages:answer(holt_entity_store:select(Store, Query)),
     Outcomes = [
         outcome(Config, Id, Row)
-     || #{key := Key} = Row <- Rows, {ok, Id} <- [holt_entity_key:decode(Key)]
+     || #{key := Key} = Row <- Rows,
+        not holt_entity_key:is_of_sandbox(Key),
+        {ok, Id} <- [holt_entity_key:decode(Key)]
     ],
     Skipped = write(Store, [Update || {update, Update} <- Outcomes]),
     MayRepeat = Attempts =:= 0 orelse holt_deadline:left(Deadline) > 0,

@@ -86,7 +86,7 @@ or_logged({ok, Result}, _Config, _Id) ->
 or_logged({error, Why}, #{name := Type}, Id) ->
     Shown = holt_entity_sandbox:id(Id),
     _ =
-        holt_log:may_say(Type, states) andalso
+        holt_log:may_say(Type, states, Why) andalso
             ?LOG_WARNING(
                 "holt: a query of ~ts leaves out the entity ~ts, whose state it cannot use: ~ts",
                 [holt_log:instance(Type), holt_error:show(Shown, 20), holt_error:show(Why, 20)],

@@ -4,7 +4,8 @@
 %%
 %% The id that a test uses is wrapped with the test's process, the owner.  So the entity has a name
 %% and a row of its own: two tests that inserted one key would wait for each other's transaction.
-%% The wrapper also names this run of the VM, in which the same pids come again.
+%% The wrapper also names this run of the VM, in which the same pids come again.  Outside a
+%% sandbox, such rows are neither listed nor woken ({@link holt_entity_key:is_of_sandbox/1}).
 -module(holt_entity_sandbox).
 
 -export([prepare/1, scope/2, id/1, owner/1, owner_of_caller/1, callers/0, allow/2]).

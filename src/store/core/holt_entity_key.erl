@@ -4,10 +4,12 @@
 %% (include/holt/key.h), so every OTP release produces the same ones.
 -module(holt_entity_key).
 
--export([encode/1, decode/1, of_check/0, of_trial/1]).
+-export([encode/1, decode/1, of_check/0, of_trial/1, sandbox_range/0, is_of_sandbox/1]).
 
 %% PostgreSQL indexes keys of up to 2,704 bytes.
 -define(BYTES_MAX, 2048).
+%% The start of a tuple of four, whose first element is an atom of 13 bytes.
+-define(SANDBOX, 104, 4, 119, 13).
 
 -spec encode(term()) -> binary() | {invalid, not_an_id | {id_too_large, integer(), integer()}}.
 encode(Id) ->
@@ -35,6 +37,17 @@ of_check() ->
 -spec of_trial(pos_integer()) -> binary().
 of_trial(Number) ->
     iolist_to_binary(bytes({'$holt_check', Number})).
+
+%% @doc Returns the bounds of the keys that {@link holt_entity_sandbox} gives to the ids of tests.
+%% Their rows stay in a store that does not roll them back.
+-spec sandbox_range() -> {First :: binary(), Beyond :: binary()}.
+sandbox_range() ->
+    {<<?SANDBOX, "$holt_sandbox">>, <<?SANDBOX, "$holt_sandboy">>}.
+
+-spec is_of_sandbox(Key :: binary()) -> boolean().
+is_of_sandbox(Key) ->
+    {First, Beyond} = sandbox_range(),
+    First =< Key andalso Key < Beyond.
 
 -spec bytes(term()) -> iodata().
 bytes([]) ->

@@ -23,7 +23,7 @@
 -module(holt_signature).
 
 -export([new/4, anonymous/1, ring/1, kind/1, doubt_until/3]).
--export([farewell/1, signers/3]).
+-export([farewell/1, signers/3, task_mark/2, is_task_kind/1, task_hosts/3]).
 -export([valid_ms/0, kept_ms/0]).
 
 -export_type([signature/0, standing/0, seen/0]).
@@ -32,6 +32,7 @@
 -define(NO_RING, 0).
 -define(ANONYMOUS, 0).
 -define(FAREWELL, <<"$holt_left">>).
+-define(TASKS, "$holt_tasks/").
 -define(SIGNATURE(Kind, Actor, Ring, Names),
     <<?FORMAT, Size:16, Kind:Size/binary, Actor:64, Ring:64, Names/binary>>
 ).
@@ -84,6 +85,26 @@ signers(Kind, Seen, Now) ->
         Until - ?VALID_MS > Now - ?KEPT_MS,
         not lists:keymember(farewell(Actor), 1, Seen)
     ]).
+
+%% @doc Returns the signature that serves as a mark of {@link holt_task_marks}.  Like a farewell, it
+%% casts doubt on no token.
+-spec task_mark(Kind :: binary(), Host :: holt_nif:actor()) -> signature().
+task_mark(Kind, Host) ->
+    new(<<?TASKS, Kind/binary>>, Host, none, []).
+
+-spec is_task_kind(Kind :: binary() | any) -> boolean().
+is_task_kind(<<?TASKS, _/binary>>) -> true;
+is_task_kind(_Other) -> false.
+
+%% @doc Returns the hosts that have written their mark for a kind after a time.
+-spec task_hosts(Kind :: binary(), seen(), AfterMs :: integer()) -> [holt_nif:actor()].
+task_hosts(Kind, Seen, After) ->
+    [
+        Host
+     || {?SIGNATURE(Its, Host, _, _), Until} <- Seen,
+        Its =:= <<?TASKS, Kind/binary>>,
+        Until - ?VALID_MS > After
+    ].
 
 %% @doc Identifies the members among which ids are placed.
 -spec ring([{holt_nif:actor(), Weight :: non_neg_integer()}]) -> pos_integer().

@@ -31,7 +31,7 @@ select(Handle, Query) ->
 -spec count(handle(), holt_store:query()) -> {ok, non_neg_integer() | doubtful} | {error, term()}.
 count(Handle, Query) ->
     Counts = ["SELECT count(*), count(*) FILTER (WHERE ", is_doubtful(Query), ")"],
-    case run(Handle, [Counts, from(Handle, Query)]) of
+    case run(Handle, [Counts, counted(Handle, Query)]) of
         {ok, [[0, 0]]} -> holt_postgres_policy:unless_hidden({ok, 0}, Handle);
         {ok, [[All, 0]]} -> {ok, All};
         {ok, [[_All, _Some]]} -> {ok, doubtful};
@@ -45,9 +45,9 @@ count(Handle, Query) ->
 count_range(Handle, #{limit := Limit} = Query) ->
     Last = ["(SELECT key FROM doubtful ORDER BY key OFFSET ", {parameter, Limit - 1}, ")"],
     Sql = [
-        ["WITH doubtful AS (SELECT key, data", from(Handle, Query), " AND ", is_doubtful(Query)],
+        ["WITH doubtful AS (SELECT key, data", counted(Handle, Query), " AND ", is_doubtful(Query)],
         [first(Query), ") SELECT key, data, 0 FROM doubtful UNION ALL SELECT '', '', count(*)"],
-        [from(Handle, Query), " AND ", is_doubtful(Query), " IS NOT TRUE"],
+        [counted(Handle, Query), " AND ", is_doubtful(Query), " IS NOT TRUE"],
         [" AND key <= coalesce(", Last, ", ", {parameter, <<255>>}, "::bytea) ORDER BY key"]
     ],
     case run(Handle, Sql) of
@@ -55,6 +55,13 @@ count_range(Handle, #{limit := Limit} = Query) ->
         {ok, [[<<>>, _, Count] | Rows]} -> {ok, {Count, [{Key, Data} || [Key, Data, _] <- Rows]}};
         Other -> holt_postgres_query:failure(Other)
     end.
+
+%% A sandbox does not count in SQL.
+-spec counted(handle(), holt_store:query()) -> sql().
+counted(Handle, Query) ->
+    {First, Beyond} = holt_entity_key:sandbox_range(),
+    Range = ["key >= ", {parameter, First}, "::bytea AND key < ", {parameter, Beyond}, "::bytea"],
+    [from(Handle, Query), " AND (", Range, ") IS NOT TRUE"].
 
 %% A blank row has the atom of that mark among its bytes (holt_entity_row).
 -spec is_doubtful(holt_store:query()) -> sql().

@@ -8,6 +8,7 @@
 -module(holt_postgres_signer).
 
 -export([offer/3, start_renewal/1, stay_visible/1, cover/1, cover/2, has_signed/1, write/2]).
+-export([mark_hosts/2]).
 
 -export_type([signing/0, renewal/0]).
 
@@ -170,6 +171,14 @@ lacks_signatures(#{quoted_table := Table} = Handle) ->
         " WHERE kind = '$holt_nodes' AND lease_until > now() - interval '1 day' LIMIT 1"
     >>,
     holt_postgres_query:send_text(Handle, Sql, []) =:= {ok, []}.
+
+%% @doc Stores up to 128 marks of {@link holt_task_marks}.
+-spec mark_hosts(handle(), [{Kind :: binary(), holt_nif:actor()}, ...]) -> ok | {error, term()}.
+mark_hosts(Handle, Marks) ->
+    case write(Handle, [holt_signature:task_mark(Kind, Host) || {Kind, Host} <- Marks]) of
+        {ok, _AreStored} -> ok;
+        {error, Reason} -> {error, Reason}
+    end.
 
 %% @doc Stores up to 128 signatures.
 %%

@@ -13,6 +13,7 @@
 -module(holt_postgres_witness).
 
 -export([last/1, is_recent/2, prepare/1, note/4, doubt/1, note_support/2, signers/1]).
+-export([task_hosts/2]).
 
 -export_type([question/0]).
 
@@ -61,7 +62,18 @@ note(#{scope := Scope}, Kinds, {BeganMs, Known}, Answer) ->
         OfKind = maps:get(any, ByKind, []) ++ maps:get(Kind, ByKind, []),
         holt_node_facts:put({?MODULE, Scope, Kind}, {BeganMs, OfKind})
     end,
+    Marks = [Its || {Kind, Its} <- maps:to_list(ByKind), holt_signature:is_task_kind(Kind)],
+    ok = holt_node_facts:put({?MODULE, Scope, task_marks}, lists:append(Marks)),
     lists:foreach(Publish, Kinds).
+
+%% @doc Returns the hosts whose marks the last look has shown, and are at most this old.
+-spec task_hosts(handle(), WithinMs :: pos_integer()) -> {ok, [holt_nif:actor()]}.
+task_hosts(#{scope := Scope, kind := Kind}, Ms) ->
+    After = holt_deadline:now_ms() - Ms,
+    case holt_node_facts:get({?MODULE, Scope, task_marks}) of
+        none -> {ok, []};
+        Marks -> {ok, holt_signature:task_hosts(Kind, Marks, After)}
+    end.
 
 -spec decode(Answer :: binary(), Known :: batches(), NowMs :: integer()) ->
     {holt_signature:seen(), batches()}.

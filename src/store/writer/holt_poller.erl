@@ -68,7 +68,7 @@ page_size() ->
     ?PAGE.
 
 %% @doc Runs a read in the background, within the bound of the store's writer.
--spec read(holt_entity_store:store(), holt_entity_store:read()) -> {ok, list()} | {error, term()}.
+-spec read(holt_entity_store:store(), holt_entity_store:read()) -> {ok, term()} | {error, term()}.
 read(Store, Read) ->
     try holt_writer_sup:find(Store) of
         Writer -> holt_writer:read(Writer, Store, Read)

@@ -78,7 +78,7 @@ abandon(Store) ->
 %% @doc Runs a read when it is its turn.  Each has a process of its own, because to the writer the
 %% failure of a process's job is final.
 -spec read(Writer :: pid(), holt_entity_store:store(), holt_entity_store:read()) ->
-    {ok, list()} | {error, term()}.
+    {ok, term()} | {error, term()}.
 read(Writer, Store, Read) ->
     {_, Monitor} = spawn_monitor(?MODULE, await_read, [Writer, Store, Read]),
     receive
@@ -101,7 +101,8 @@ await_read(Writer, Store, Read) ->
 
 -spec class(holt_entity_store:read()) -> poll | background.
 class({due, _Searches, _Now, _Max}) -> poll;
-class({list, _After, _Max}) -> background.
+class({list, _After, _Max}) -> background;
+class({peek, _Key}) -> background.
 
 %% @doc Returns the estimate of {@link holt_writer_distance}.
 -spec trip_ms(holt_entity_store:store()) -> non_neg_integer().

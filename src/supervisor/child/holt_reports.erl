@@ -42,7 +42,7 @@ child(Name, Id, What, Notes) ->
     case line(What, Ms) of
         {otp, Error, Reason} ->
             _ =
-                (Error =/= start_error orelse holt_log:may_say(Name, starts)) andalso
+                (Error =/= start_error orelse holt_log:may_say(Name, starts, Reason)) andalso
                     supervisor_report(Name, Id, Error, Reason, maps:get(pid, Notes, none));
         {debug, Text, Terms} ->
             _ = IsDebug andalso log_child(notice, Name, Id, Text, Terms);
@@ -50,7 +50,7 @@ child(Name, Id, What, Notes) ->
             IsLogged = holt_crashes:hangs(Name, Id) andalso holt_log:may_say(Name, hangs),
             _ = IsLogged andalso log_child(Level, Name, Id, Text, Terms);
         {Level, Topic, Text, Terms} ->
-            _ = holt_log:may_say(Name, Topic) andalso log_child(Level, Name, Id, Text, Terms);
+            _ = holt_log:may_say(Name, Topic, What) andalso log_child(Level, Name, Id, Text, Terms);
         none ->
             ok
     end,

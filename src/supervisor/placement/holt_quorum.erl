@@ -52,7 +52,7 @@ look(Name, Module, Infos) ->
         Class:Reason:Stack ->
             Text = "the quorum callback of ~ts failed, so its last answer stands: ~ts",
             _ =
-                holt_log:may_say(Name, callbacks) andalso
+                holt_log:may_say(Name, callbacks, {Reason, Stack}) andalso
                     holt_reports:log(error, Name, Text, [Module, {Class, Reason, Stack}]),
             ok
     end.

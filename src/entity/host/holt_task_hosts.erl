@@ -1,0 +1,132 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Writes and reads the marks of {@link holt_task_marks}.
+%%
+%% The {@link holt_entity_lease} of a table renews those of all its types in one statement.  That
+%% runs beside its claims, which do not wait for it.
+-module(holt_task_hosts).
+
+%% For holt_entity_lease
+-export([is_news/1, new/0, add/2, due/1, renew/1]).
+%% For the poller
+-export([look/1, strangers/1, is_elsewhere/2]).
+
+-export_type([renewals/0]).
+
+%% A type announces its new tasks at most this often.
+-define(NEWS_MS, 1000).
+%% The size of the largest statement.
+-define(MARKS_MAX, 128).
+
+-type config() :: holt_entity_config:config().
+-type host() :: holt_entity_tasks:host().
+
+-record(renewals, {
+    %% A type stays while it runs tasks, and for one renewal after it has announced one.
+    types = #{} :: #{module() => {config(), announced | renewed}},
+    at = none :: holt_deadline:deadline() | none
+}).
+
+-opaque renewals() :: #renewals{}.
+
+%% @doc Returns whether a type that is about to run a task has to announce that.
+-spec is_news(config()) -> boolean().
+is_news(#{features := #{mark_hosts := _}, sandbox := false, name := Type} = Config) ->
+    Key = {?MODULE, announced, Type},
+    Now = holt_deadline:now_ms(),
+    #{incarnation := Incarnation} = Config,
+    case holt_node_facts:get(Key) of
+        {Incarnation, Ms} when Now - Ms < ?NEWS_MS ->
+            false;
+        _NeverOrLongAgo ->
+            ok = holt_node_facts:put(Key, {Incarnation, Now}),
+            true
+    end;
+is_news(_Config) ->
+    false.
+
+-spec new() -> renewals().
+new() ->
+    #renewals{}.
+
+-spec add(config(), renewals()) -> renewals().
+add(#{name := Type} = Config, #renewals{types = Types} = Renewals) ->
+    Added = Renewals#renewals{types = Types#{Type => {Config, announced}}},
+    case Types of
+        #{Type := {Config, _}} -> Added;
+        #{} -> Added#renewals{at = holt_deadline:new(0)}
+    end.
+
+-spec due(renewals()) -> [holt_deadline:deadline()].
+due(#renewals{at = none}) -> [];
+due(#renewals{at = At}) -> [At].
+
+%% @doc Starts a renewal if one is due.  It ends within `store_ms', and the next makes up for a
+%% failure.
+-spec renew(renewals()) -> renewals().
+renew(#renewals{at = At, types = Types} = Renewals) ->
+    case At =/= none andalso holt_deadline:left(At) =:= 0 of
+        true -> write([Config || {Config, State} <- maps:values(Types), is_needed(State, Config)]);
+        false -> Renewals
+    end.
+
+-spec is_needed(announced | renewed, config()) -> boolean().
+is_needed(announced, _Config) -> true;
+is_needed(renewed, #{name := Type}) -> holt_running_tasks:longest(Type, 1) =/= [].
+
+-spec write([config()]) -> renewals().
+write([]) ->
+    #renewals{};
+write([#{store := Store} | _] = Configs) ->
+    Marks = [
+        {Kind, Actor}
+     || #{kind := Kind, supervisor := Sup} <- lists:sublist(Configs, ?MARKS_MAX),
+        #{actor := Actor} <- [holt_nif:info(Sup)]
+    ],
+    _ = [spawn(holt_entity_store, use, [Store, mark_hosts, [Marks]]) || Marks =/= []],
+    #renewals{
+        types = maps:from_list([{Type, {Config, renewed}} || #{name := Type} = Config <- Configs]),
+        at = holt_deadline:new(holt_task_marks:renew_ms())
+    }.
+
+%% @doc Notes which nodes outside this cluster run tasks of a type, after a poll that has found rows.
+-spec look(config()) -> ok.
+look(#{features := #{marked_hosts := _}, name := Type, store := Store} = Config) ->
+    case holt_entity_store:use(Store, marked_hosts, [holt_task_marks:valid_ms()]) of
+        {ok, Marked} -> holt_node_facts:put({?MODULE, Type}, unknown(Marked, Config));
+        {error, _AsBefore} -> ok
+    end;
+look(_WithoutMarks) ->
+    ok.
+
+-spec unknown(Marked :: [host()], config()) -> [host()].
+unknown([], _Config) ->
+    [];
+unknown(Marked, #{supervisor := Sup}) ->
+    Members = [Actor || #{actor := Actor} <- holt_view:all(Sup)],
+    holt_task_marks:strangers(Marked, Members ++ holt_entity_signers:departed(Sup)).
+
+%% @doc Returns what the last {@link look/1} has found.
+-spec strangers(Type :: module()) -> [host()].
+strangers(Type) ->
+    case holt_node_facts:get({?MODULE, Type}) of
+        none -> [];
+        Hosts -> Hosts
+    end.
+
+%% @doc Returns whether a row is to be left to such a node.  It is read only if there is one.
+-spec is_elsewhere(config(), holt_store:key()) -> boolean() | unknown.
+is_elsewhere(#{name := Type, store := Store}, Key) ->
+    Strangers = strangers(Type),
+    case Strangers =/= [] andalso holt_poller:read(Store, {peek, Key}) of
+        false -> false;
+        {ok, none} -> false;
+        {ok, Data} -> has_task_on(Strangers, holt_entity_row:decode(Data));
+        {error, _Reason} -> unknown
+    end.
+
+-spec has_task_on([host()], {ok, holt_entity_row:row()} | {error, term()}) -> boolean().
+has_task_on(Strangers, {ok, Row}) ->
+    holt_task_marks:is_elsewhere(Row, Strangers, os:system_time(millisecond));
+has_task_on(_Strangers, {error, _ForTheWakeToReport}) ->
+    false.
