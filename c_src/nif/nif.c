@@ -63,7 +63,7 @@ static ErlNifFunc functions[] = {
   { "claim", 5, nif_claim, 0 },
   { "rerank", 4, nif_rerank, 0 },
   { "unregister", 3, nif_unregister, 0 },
-  { "drop", 2, nif_drop, 0 },
+  { "drop", 3, nif_drop, 0 },
   { "update", 5, nif_update, 0 },
   { "whereis", 2, nif_whereis, 0 },
   { "locate", 2, nif_locate, 0 },

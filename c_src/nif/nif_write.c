@@ -497,7 +497,8 @@ nif_unregister(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
               : nif_go_dirty(env, "unregister", nif_unregister, argc, argv);
 }
 
-/* drop(Name, Birth) -> {ok, Actor, Seq} | none | {invalid, Reason}. */
+/* drop(Name, Birth, user | conflict) ->
+ *   {ok, Actor, Seq} | none | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_drop(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
@@ -513,9 +514,10 @@ nif_drop(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   }
   if (nif_lock(instance)) {
     uint64_t seq;
-    answer = holt_replica_drop(instance->replica, birth, &seq) == 0
-               ? written(env, instance->actor, seq)
-               : nif_atoms.none;
+    const int rv = enif_is_identical(argv[2], nif_atoms.user) != 0
+                     ? holt_replica_unregister(instance->replica, birth, &seq)
+                     : holt_replica_drop(instance->replica, birth, &seq);
+    answer = rv == 0 ? written(env, instance->actor, seq) : nif_atoms.none;
     nif_unlock_wake(env, instance);
   }
   nif_instance_put(instance);

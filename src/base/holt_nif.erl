@@ -18,7 +18,7 @@
     claim/5,
     rerank/4,
     unregister/3,
-    drop/2,
+    drop/3,
     reap/2,
     whereis/2,
     lookup/2,
@@ -323,8 +323,9 @@ claim(_Name, _Key, _Value, _Pid, _Claimed) -> erlang:nif_error(not_loaded).
 unregister(_Name, _Key, _Caller) -> erlang:nif_error(not_loaded).
 
 %% @doc Take a registration of this node away, whoever asks.
--spec drop(Name :: atom(), birth()) -> {ok, actor(), seq()} | none | invalid().
-drop(_Name, _Birth) -> erlang:nif_error(not_loaded).
+-spec drop(Name :: atom(), birth(), Reason :: user | conflict) ->
+    {ok, actor(), seq()} | none | invalid().
+drop(_Name, _Birth, _Reason) -> erlang:nif_error(not_loaded).
 
 %% @doc Removes a slice of the names of dead local processes, among them this one.
 -spec reap(Name :: atom(), Dead :: pid()) -> more | done.

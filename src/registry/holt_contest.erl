@@ -391,7 +391,7 @@ keep(Pair, Contest, #contests{pairs = Pairs} = Contests) ->
 settled({_, OwnBirth, _, _} = Pair, #contest{verdict = none} = Contest, Contests) ->
     #contest{own = #{pid := Own, key := Key, value := Value}, other = #{pid := Other}} = Contest,
     #contests{name = Name} = Contests,
-    case holt_nif:drop(Name, OwnBirth) of
+    case holt_nif:drop(Name, OwnBirth, conflict) of
         {ok, _, _} -> conflict({Own, Key, Value, Other}, false, keep(Pair, Contest, Contests));
         _ -> Contests
     end;

@@ -130,7 +130,7 @@ detach(_Id, _Pid, #{names := none}) ->
     ok;
 detach(Id, Pid, #{names := #{registry := Registry, groups := Scope}}) ->
     Entries = holt_nif:entries(Registry, Id, Pid),
-    _ = [holt_nif:drop(Registry, Birth) || is_list(Entries), {_, Birth, _} <- Entries],
+    _ = [holt_nif:drop(Registry, Birth, conflict) || is_list(Entries), {_, Birth, _} <- Entries],
     _ = [holt_nif:unregister(Scope, Group, Pid) || Group <- groups(Scope, Pid)],
     ok.
 

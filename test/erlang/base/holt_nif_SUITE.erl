@@ -128,7 +128,7 @@ wrong_keys_are_told(Config) ->
     ?assertEqual(
         [{invalid, no_instance}],
         lists:usort([
-            holt_nif:drop(nobody, 1),
+            holt_nif:drop(nobody, 1, conflict),
             holt_nif:count(nobody),
             holt_nif:count_node(nobody, node()),
             holt_nif:next(nobody, 0, all),
@@ -302,11 +302,11 @@ registration_is_dropped(Config) ->
     Holder = spawn_waiting(),
     {ok, Actor, Birth} = holt_nif:claim(Name, key, <<>>, Holder, new),
     {ok, Actor, Standby} = holt_nif:claim(Name, key, <<>>, self(), standby),
-    ?assertEqual(none, holt_nif:drop(Name, Standby + 1)),
-    ?assertEqual({ok, Actor, 3}, holt_nif:drop(Name, Birth)),
+    ?assertEqual(none, holt_nif:drop(Name, Standby + 1, conflict)),
+    ?assertEqual({ok, Actor, 3}, holt_nif:drop(Name, Birth, conflict)),
     ?assertEqual(self(), holt_nif:whereis(Name, key)),
-    ?assertEqual({ok, Actor, 4}, holt_nif:drop(Name, Standby)),
-    ?assertEqual(none, holt_nif:drop(Name, Standby)),
+    ?assertEqual({ok, Actor, 4}, holt_nif:drop(Name, Standby, conflict)),
+    ?assertEqual(none, holt_nif:drop(Name, Standby, conflict)),
     ?assertEqual(0, holt_nif:count(Name)).
 
 owner_only_unregisters(Config) ->
@@ -360,7 +360,7 @@ duplicates_are_entries(Config) ->
     ?assertEqual(
         [{a, Self, <<"1">>}, {a, Self, <<"2">>}, {b, Self, <<"3">>}], lists:sort(scan(Name, all))
     ),
-    ?assertEqual({ok, Actor, 4}, holt_nif:drop(Name, 1)),
+    ?assertEqual({ok, Actor, 4}, holt_nif:drop(Name, 1, conflict)),
     ?assertEqual([{<<"2">>, 2, 2}], holt_nif:entries(Name, a, Self)),
     ?assertEqual({ok, Actor, 5}, holt_nif:unregister(Name, a, Self)),
     ?assertEqual(none, holt_nif:unregister(Name, a, Self)),

@@ -16,7 +16,8 @@ all() ->
         event_is_made_once_for_all_subscribers,
         monitor_keeps_no_garbage,
         unread_subscriptions_cost_nothing,
-        own_entries_are_found_without_the_others
+        own_entries_are_found_without_the_others,
+        own_removal_is_no_conflict
     ].
 
 init_per_testcase(_Case, Config) ->
@@ -48,6 +49,16 @@ keep_typing(Pid) ->
     {ok, _} = holt_group:update_member(rooms, room, Pid, fun(_) -> make_ref() end),
     true = erlang:yield(),
     keep_typing(Pid).
+
+own_removal_is_no_conflict(_Config) ->
+    _ = start(1),
+    {ok, _} = holt_registry:register(topics, own, 1),
+    {ok, _} = holt_registry:register(topics, own, 2),
+    Ref = holt_registry:subscribe(topics, {key, own}, #{initial => false}),
+    ok = holt_registry:unregister_match(topics, own, 1),
+    ?assertMatch({_, [#{value := 1, reason := user}]}, next_message(Ref)),
+    ok = holt_registry:unregister(topics, own),
+    ?assertMatch({_, [#{value := 2, reason := user}]}, next_message(Ref)).
 
 unfinished_listing_cannot_be_resumed(_Config) ->
     _ = start(600),

@@ -316,6 +316,54 @@ slices_visit_each_row_once(void)
   }
 }
 
+/* The changes that a subscriber has heard of, in their order. */
+struct heard {
+  size_t count;
+  enum holt_change_type types[4];
+};
+
+static void
+hear(void *user, const struct holt_change *change)
+{
+  struct heard *const heard = user;
+  CU_ASSERT_FATAL(heard->count < 4);
+  heard->types[heard->count++] = change->type;
+}
+
+static void
+rejoin_unseen(uint64_t policy, bool is_forgotten)
+{
+  struct fixture f;
+  pair_begin(&f.pair, &f.heap, policy, 2, 2);
+  CU_ASSERT_EQUAL(pair_register(&f.pair, 0, "room", 1), 0);
+  pair_run(&f.pair);
+  struct heard heard = { .count = 0 };
+  holt_replica_watch(f.pair.replica[1], hear, &heard);
+  f.pair.filter = pair_loses_deltas;
+  CU_ASSERT_EQUAL(pair_unregister(&f.pair, 0, "room"), 0);
+  CU_ASSERT_EQUAL(pair_register(&f.pair, 0, "room", 1), 0);
+  pair_run(&f.pair);
+  if (is_forgotten) {
+    pair_forget(&f.pair, 0);
+  }
+  f.pair.filter = NULL;
+  pair_wait(&f.pair, 20000);
+  CU_ASSERT_EQUAL(pair_counters(&f.pair, 1).repairs, is_forgotten ? 1 : 0);
+  CU_ASSERT_EQUAL(heard.count, 2);
+  CU_ASSERT_EQUAL(heard.types[0], HOLT_CHANGE_UNREGISTERED);
+  CU_ASSERT_EQUAL(heard.types[1], HOLT_CHANGE_REGISTERED);
+  holt_replica_watch(f.pair.replica[1], NULL, NULL);
+  pair_end(&f.pair, &f.heap);
+}
+
+static void
+process_leaves_before_it_joins_again(void)
+{
+  rejoin_unseen(HOLT_POLICY_GROUP, false);
+  rejoin_unseen(HOLT_POLICY_GROUP, true);
+  rejoin_unseen(HOLT_POLICY_DUPLICATE, true);
+}
+
 void test_groups_suite(void);
 
 void
@@ -328,4 +376,5 @@ test_groups_suite(void)
   CU_ADD_TEST(suite, tour_of_own_rows);
   CU_ADD_TEST(suite, tour_sees_nobody_twice);
   CU_ADD_TEST(suite, slices_visit_each_row_once);
+  CU_ADD_TEST(suite, process_leaves_before_it_joins_again);
 }
