@@ -9,7 +9,7 @@
 
 -export([start_link/2, look/2, note_members/1]).
 %% For a timer
--export([warn_of_pair/2]).
+-export([await_pair/2, warn_of_pair/2]).
 
 -define(LOOK_MS, 500).
 %% A larger cluster has two members for less than this time, while it forms or is deployed.
@@ -62,12 +62,18 @@ look(Name, Module, Infos) ->
 note_members(Name) ->
     case {holt_children:config(Name), hosts(Name), holt_node_facts:get({?MODULE, has_warned})} of
         {#{distribution := uniform_quorum}, [_, _] = Pair, none} ->
-            Warn = fun() -> ?MODULE:warn_of_pair(Name, Pair) end,
-            {ok, _} = timer:apply_after(?PAIR_MS, erlang, apply, [Warn, []]),
+            %% The server of `timer' cannot start while the kernel stops, which may wait for this.
+            _ = spawn(?MODULE, await_pair, [Name, Pair]),
             ok;
         _ ->
             ok
     end.
+
+%% @private
+-spec await_pair(Name :: atom(), Pair :: [holt_nif:member()]) -> ok.
+await_pair(Name, Pair) ->
+    ok = timer:sleep(?PAIR_MS),
+    ?MODULE:warn_of_pair(Name, Pair).
 
 %% @doc Warns if these two members are still there, and are all the voters.  A node does so once.
 -spec warn_of_pair(Name :: atom(), Pair :: [holt_nif:member()]) -> ok.
