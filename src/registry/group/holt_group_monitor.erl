@@ -18,8 +18,8 @@
 
 %% Who has more messages than this is slow, and then at most half as many are left.
 -define(MESSAGES_MAX, 500).
-%% When to look at the mailbox of a slow one again, in milliseconds.
--define(SLOW_MS, 50).
+%% The pauses between two looks at the mailbox of a slow one.  They grow, since it may never read.
+-define(SLOW_MS, {50, 2, 2000}).
 %% When to look for a scope again of which the root process has crashed.
 -define(ABSENT_MS, 1000).
 
@@ -31,7 +31,8 @@
     owner_down :: reference(),
     root_down :: reference(),
     copy :: holt_subscriber_copy:copy(),
-    is_slow = false :: boolean()
+    %% How often the owner has been found slow in a row.
+    slow = 0 :: non_neg_integer()
 }).
 
 -type groups() :: all | {key, Group :: term()}.
@@ -105,7 +106,7 @@ add({added, _, Group, {Pid, _}}, Members) ->
 -spec loop(#data{}) -> ok.
 loop(#data{ref = Ref, owner_down = OwnerDown, root_down = RootDown} = Data) ->
     receive
-        {holt, Ref, _Token, _Events} when Data#data.is_slow ->
+        {holt, Ref, _Token, _Events} when Data#data.slow > 0 ->
             loop(Data);
         {holt, Ref, _Token, Events} ->
             pass_on(Events, Data),
@@ -140,17 +141,17 @@ look_for_root(#data{scope = Scope, ref = Ref} = Data) ->
 
 %% Has it more to read than it should?  Then it is told later what is different.
 -spec look(#data{}) -> #data{}.
-look(#data{owner = Owner, is_slow = WasSlow} = Data) ->
+look(#data{owner = Owner, slow = Slow} = Data) ->
     Length = holt_subscribers:queue_length(Owner),
-    case {WasSlow, Length > ?MESSAGES_MAX, Length =< ?MESSAGES_MAX div 2} of
+    case {Slow > 0, Length > ?MESSAGES_MAX, Length =< ?MESSAGES_MAX div 2} of
         {false, false, _} ->
             Data;
         {true, _, true} ->
             pass_on([holt_events_log:missed()], Data),
-            Data#data{is_slow = false};
+            Data#data{slow = 0};
         _ ->
-            _ = erlang:send_after(?SLOW_MS, self(), look),
-            Data#data{is_slow = true}
+            _ = erlang:send_after(holt_backoff:pause(Slow, ?SLOW_MS), self(), look),
+            Data#data{slow = Slow + 1}
     end.
 
 %% An event without a pid leads to a comparison, whose garbage would stay for good in a quiet group.
