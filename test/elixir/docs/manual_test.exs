@@ -143,8 +143,7 @@ defmodule Holt.ManualTest do
     %{nodes: [node]} = Holt.Test.start_cluster(1)
     options = for atom <- atoms(), option?(node, atom), do: to_string(atom)
     assert ~w(probe_ms on_diffs max_restarts start_ms) -- options == []
-    rare = section("docs/internals/guarantees.md", "Replication options")
-    assert options -- row_names(read(@options) <> rare) == []
+    assert options -- row_names(read(@options)) == []
   end
 
   test "the reference lists every discovery option" do
