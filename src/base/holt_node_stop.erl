@@ -31,6 +31,7 @@
 -export([phase/0, has_booted/0, is_stopping/0, is_requested/0, began_ms/0, note_request/0]).
 -export([slow_ms/0, send_when_slow/1]).
 
+%% A stop that takes so long logs its cause, and sends its waiting casts through another member.
 -define(SLOW_MS, 10000).
 
 -spec phase() -> booting | running | stopping.

@@ -8,6 +8,7 @@
 %% The wait ends when no cast was delivered for this time.  It is also all that a member waits if
 %% another one can take the casts.
 -define(STEP_MS, 5000).
+%% The last member waits so long in all, and then drops and counts the casts that are left.
 -define(LAST_MS, 20000).
 %% What a stopping node waits for each further instance, once one has used up its step.
 -define(BRIEF_MS, 250).

@@ -17,6 +17,7 @@
 %% Small queues travel together.  A queue is never split, since its casts need one sender there to
 %% keep their order.
 -define(CHUNK_BYTES, (1 bsl 20)).
+%% Casts that the other node has not confirmed in this time are logged as dropped.
 -define(CHUNK_MS, 10000).
 %% What a queue counts for in a chunk, beyond its casts.
 -define(QUEUE_BYTES, 8192).

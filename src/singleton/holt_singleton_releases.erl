@@ -10,6 +10,7 @@
 
 -export([join/1, start/2, leave/1]).
 
+%% After this time the stop goes on beside the release.
 -define(BRIEF_MS, 250).
 
 -type config() :: holt_singleton_sup:config().

@@ -11,6 +11,12 @@
 %% ({@link holt_signature}).  They do so for a minute, since not every writer signs.
 %%
 %% While the store gives no answer, the copy keeps asking, but no request waits for that.
+%%
+%% Even so, a token is checked after 3 s while a script, another cluster, the other side of a
+%% netsplit or `migrate_all' takes rows, and for 10 s afterwards.  The same holds for 10 s after a
+%% load has got no answer, and for about 10 s after a deploy.  Signatures never vouch while entities
+%% start elsewhere than by hash, under a row-level security policy, in a table that refuses them, or
+%% in a custom store, also one that wraps PostgreSQL.
 -module(holt_entity_freshness).
 
 -export([new/0, need/2, good_until/1, refresh_at/1]).

@@ -14,6 +14,9 @@
 %%
 %% A close is lost if its courier's node is.  So a receiver with old streams also has their senders
 %% asked whether they are closed, which is an audit.
+%%
+%% An entity's ordinary cast to itself may find the row full of its later stored ones.  The entity
+%% then logs `backlog_too_large' and restarts, so that those go first.  No cast is lost.
 -module(holt_entity_streams).
 
 -export([new/0]).

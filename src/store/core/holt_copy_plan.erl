@@ -19,6 +19,9 @@
 %% The commit point is the swap of its mark to `moved'.  A copy undoes nothing itself.  Any node
 %% that takes it for dead swaps that mark to `reopened', and only one of the two swaps can succeed.
 %% A wrong suspicion therefore costs a repeat, but no state.
+%%
+%% Until that point a failure reopens the source, and a repeat clears the target.  After it, the
+%% types stay closed, and a repeat only opens the target.
 -module(holt_copy_plan).
 
 -export([plan/2, settle/3, refusal/1, barrier/1]).

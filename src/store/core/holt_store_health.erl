@@ -30,6 +30,9 @@
 %% statement since the check before, and does not count if there was none.  A node that is unproven
 %% or lost gets no entities, so there the read is enough.  But a node whose writes have failed first
 %% waits, longer each time, since it may well fail again.
+%%
+%% A check writes nothing.  A node gives up its entities and alarms only to a peer whose checks take
+%% under 0.4 s.
 -module(holt_store_health).
 
 -export([new/1, step/3, verdict/1, status/2, is_in_doubt/1, question/1, awaits/1, timeout/2]).

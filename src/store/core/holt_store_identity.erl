@@ -22,6 +22,10 @@
 %%
 %% Maps merge, so they have no lineage to compare.  Between a map and a database,
 %% {@link holt_store_mix} decides.
+%%
+%% A node is refused only if a peer reads from a primary and does not find the row.  So it passes if
+%% it is alone, or if the table takes no such row.  It also passes after about 5 s if its peers
+%% cannot read or do not answer, and then asks again until they do.
 -module(holt_store_identity).
 
 -export([new/3, next/2, step/2, verdict/1, lasting_verdict/1]).

@@ -16,6 +16,9 @@
 %% A refused map with states serves them again once the database's nodes have gone, as after a
 %% rollback: it has the only copy of those states.  An empty one has nothing to offer, and would
 %% only hide the database's rows, so it stays refused.
+%%
+%% A database that is refused stays so until it has rows or its VM restarts.  An empty map serves
+%% again after `reopen', after its VM's restart, or if the database was never used.
 -module(holt_store_mix).
 
 -export([of_database/3, of_map/3, database_stance/2, map_stance/3]).

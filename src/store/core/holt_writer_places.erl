@@ -5,6 +5,9 @@
 %% A slow statement lets another one start, up to a second limit, since the cause may be its own.
 %% Beside other types, one whose own writes are slow does not get the last place.  Its statements
 %% count as slow from their start, so the others need not wait until that shows.
+%%
+%% The writer normally runs at most half of `store_concurrency' statements at once.  It runs further
+%% ones for a distant store, and the last only when statements are slow.
 -module(holt_writer_places).
 
 -export([new/0, check/4, has_spare/2, started/3, look/3, ended/4]).

@@ -12,6 +12,9 @@
 %% is slow for all types is no trouble, since sharing helps most then.
 %%
 %% A table with a row trigger refuses shared writes.  All its types then write apart for an hour.
+%%
+%% Types share statements if they have the same store options and `store_ms'.  A state of over 32 kB
+%% shares none with other types, and neither does a custom store.
 -module(holt_writer_sharing).
 
 -export([new/0, may_share/4, ended/5]).

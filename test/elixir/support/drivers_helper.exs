@@ -153,7 +153,7 @@ defmodule Holt.Drivers do
   end
 
   defp recipe(marker) do
-    [%{code: code}] = Holt.Manual.blocks("docs/reference/entities.md", marker)
+    [%{code: code}] = Holt.Manual.blocks("docs/reference/stores.md", marker)
     String.to_charlist(code)
   end
 end
