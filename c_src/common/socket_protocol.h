@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The frames between holtd and its client library: docs/internals/socket.md.
+/* The frames between holtd and its client library: docs/reference/socket.md.
  *
  *     length:u32  type:u8  id:u32  terms, without version bytes */
 #ifndef HOLT_SOCKET_PROTOCOL_H

@@ -2,12 +2,46 @@
 %% @private
 %% @doc Makes the calls and casts of C programs to named processes, entities and singletons.
 %%
-%% Each program has one proxy process, which serves its requests in order and exits after it.  The
-%% messages are specified in docs/internals/socket.md.
+%% Each program has one proxy process, which serves its requests in order and exits after it.
 %%
 %% The daemon fails every request that is unanswered when the relay exits, so a stopping relay
 %% answers them first.  By then the instances have said goodbye, and the daemon turns to other
 %% members.  A request that no process has got ends in `not_ready', which the program repeats.
+%%
+%% The daemon sends a request here if it is for a key of a names instance, unless a program holds
+%% the key or no relay can be used.  An entity type is a names instance, and a free key of the
+%% default instance may be the id of a singleton.  The daemon prefers the node that took the
+%% program's earlier sends, then the holder's node.
+%%
+%% ```
+%%   {probe, Daemon}                 {holt_relay, Pid}; follows a monitor on the name
+%%   {probe_entities, Daemon}        holt_relay_entities; precedes a probe
+%%   {request, Program, Tag, Operation, Instance, Key, Hints, Message}
+%%                                   {Tag, Result}, unless Tag is none
+%%   {entity, Program, Tag, Type, Id, {call | cast, Request}, Options}
+%%                                   {Tag, Result}
+%%   {cancel, Program, Tag}          no answer
+%%   {received, Receipt}             no answer
+%% '''
+%%
+%% `Operation' is `call', `send' or `groups', which asks whether the instance is a plain registry.
+%% Its result is `{ok, Reply}', `{exited, Reason}', `not_found', `not_ready', `no_groups', `timeout'
+%% or `finished'.
+%%
+%% `Hints' is `IsKnown' or `#{is_known => IsKnown, timeout => Ms}'.  `IsKnown' says that the daemon
+%% has the key, and turns `not_found' into `not_ready'.  The timeout lets an entity refuse a call in
+%% time, and ends a call to a finished singleton with `finished'.  A relay of 0.5.0 takes the map
+%% for `false', so it gets one only where `IsKnown' does not matter.  It does not answer
+%% `probe_entities', and so gets no entity request.
+%%
+%% An entity request's `Options' is a map of `timeout', `retry', `confirm', `is_repeat' and
+%% `ticket'.  The ticket is the request's deadline and a reference that the daemon makes of its
+%% number and the program's pid.  The result is `{ok, Receipt, Reply}', `{exited, Failure}',
+%% `{outcome_unknown, Why}', `timeout', `lost', `not_ready', `no_entity_type' or `bad_id'.
+%%
+%% The entity may forget a receipt only when no further attempt can come.  The relay cannot know
+%% that its answer will arrive, so the daemon sends `received' once it has the answer.  After a
+%% repeat, `Receipt' is `none', and the receipt stays until it expires.
 -module(holt_relay).
 
 -behaviour(gen_server).

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The hints of a request to holt_relay.erl; see docs/internals/socket.md. */
+/* The hints of a request to holt_relay.erl, whose header specifies them. */
 #ifndef HOLT_NODE_RELAY_HINTS_H
 #define HOLT_NODE_RELAY_HINTS_H
 

@@ -194,8 +194,7 @@ defmodule Holt.ManualTest do
   end
 
   defp explained_messages do
-    row_names(section("docs/guides/troubleshooting.md", "Log messages")) ++
-      row_names(section("docs/internals/counters.md", "Rare messages"))
+    row_names(section("docs/guides/troubleshooting.md", "Log messages"))
   end
 
   defp sources(glob), do: Enum.map_join(files(glob), &read/1)
