@@ -1,5 +1,19 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Named processes that the cluster starts, moves and fails over: the default instance.
+%% @doc holt runs processes across a cluster.  You call them by name from any node.  They move in a
+%% deploy, and restart elsewhere when their node is lost.
+%%
+%% <ul>
+%% <li>{@link holt_entity}: state per id, which starts on demand and is saved before each reply</li>
+%% <li>{@link holt_supervisor}: processes that must run without being called</li>
+%% <li>{@link holt_singleton}: one process in the cluster</li>
+%% <li>{@link holt_registry}, {@link holt_group}: finding processes by name or by group</li>
+%% <li>{@link holt_crdt}: a replicated map</li>
+%% <li>{@link holt_cluster}: readiness, members, and an overview of what is wrong</li>
+%% <li>{@link holt_test}: tests on real nodes, with crashes and netsplits</li>
+%% </ul>
+%%
+%% This module is the default instance, which combines a registry, groups and a supervisor.  One
+%% call starts a named process somewhere in the cluster:
 %%
 %% ```
 %%   1> {ok, Pid} = holt:register_name(alarms, gen_event, start_link, []).

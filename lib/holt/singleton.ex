@@ -122,7 +122,7 @@ defmodule Holt.Singleton do
 
   A singleton that has finished also has the key `:finished`, a map with the exit `:reason` and the
   `:time` in RFC 3339 format. A reason of over 1 kB becomes `{:shutdown, {:truncated, text}}`. Both
-  are `:unknown` if only nodes of release 0.5.0 have seen the exit. See `restart/1`.
+  are `:unknown` if the exit was recorded without them. See `restart/1`.
 
       iex> child = Supervisor.child_spec({Agent, fn -> 42 end}, id: Doc.Explained)
       iex> {:ok, _} = Holt.Singleton.start_link(child: child, settle_ms: 1)
