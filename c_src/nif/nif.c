@@ -1,5 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The library as the BEAM sees it: load, upgrade, unload, the functions. */
+/* The library as the BEAM sees it: load, upgrade, unload, the functions.
+ *
+ * The budget for a call on a normal scheduler is 1 ms.  Scans and merges yield
+ * after 0.4 ms.  A merge holds the lock for 32 rows at a time; keys are encoded
+ * and messages validated outside it.
+ *
+ * A dirty scheduler takes keys with big integers or bitstrings, whose size is
+ * unknown in advance, messages over 128 KiB, and what exceeds the limits of
+ * nif_call.h.  Values that a call does not decode itself are returned as
+ * binaries for binary_to_term/1, which can yield.
+ */
 #include <erl_nif.h>
 
 #include "nif_admission.h"

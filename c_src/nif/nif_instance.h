@@ -26,7 +26,9 @@
  *          resources allocated after load has returned; open is the only place
  *          that allocates one.
  * Threads: lock guards the replica: shared for reading, alone for all else, and
- *          then behind writers (docs/internals/nif.md).
+ *          then behind writers.  The read-write lock alone wakes writers
+ *          slowly, and the mutex alone would serialize readers.  Writers spin
+ *          for up to about 50 microseconds before they sleep.
  *          The library's lock guards
  *          the table; whoever needs both takes it first. A replica process that
  *          is killed on a dirty scheduler is dead at once but runs on: what it

@@ -1,7 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Counts the work of each thread in the NIF, and converts it to time at fixed
- * prices.  A pause of the machine adds nothing to these counts.  The prices are
- * derived in docs/internals/testing.md.
+ * prices.  A pause of the machine adds nothing to these counts.
+ *
+ *     Work                                     Measured      Price
+ *     a basic block of deliver, next or poll   3-6 ns        6 ns
+ *     a basic block of another function        4-12 ns       6 ns
+ *     a page fault                             2-3.2 us      3.2 us
+ *     a byte that is copied or freed           0.06-0.1 ns   0.125 ns
+ *     a byte that the VM encodes or decodes    3-6 ns        20 ns
+ *
+ * The other functions also have a separate limit, at 12 ns for a block.
+ *
+ * The measurements are from a loaded two-core AMD EPYC with gcc 12 and OTP 28.
+ * Faults and bytes are timed in planted calls.  A block's time is a function's
+ * CPU time without instrumentation, less its other costs, divided by its
+ * blocks.  To get those times, run `make stalls COUNT_BLOCKS=`, which fails for
+ * lack of blocks, and remove _build/native/timed before and after.
+ *
+ * Prices are means, so a call with many cache misses takes longer than its
+ * cost.  Waits for locks and the allocator's upkeep are not counted.  Other VM
+ * functions count only by their page faults, so add a wrapper to work.c when
+ * you call one with unbounded input.  The workload has only unique names with
+ * small keys and values.
  *
  * Threads: any.
  */
