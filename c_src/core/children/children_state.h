@@ -16,6 +16,9 @@
  * anchor, and the claim (claim.h) that names it holds the owner and the host's
  * value.  A takeover or a move overwrites the claim.  Termination removes the
  * anchor, and with it every claim, concurrent ones included (map/join.h).
+ * Concurrent starts of one id keep their anchors until the child ends.  A start
+ * concurrent with a termination can leave an anchor of about 60 bytes until
+ * that id is next terminated.
  *
  * A member in a minority overwrites claims whose owners still run the child.
  * When the netsplit heals, such an owner sees its confirmed claim replaced by

@@ -5,6 +5,10 @@
 %% The core makes one member responsible for a child.  It knows neither a user's strategy nor which
 %% members are ready, so that member's keeper asks here, and may pass the child on.  The member that
 %% was chosen does not ask the strategy again, so a child does not go round in circles.
+%%
+%% A move reads the record on its source once, for the placement.  If the child hands over no state,
+%% the keeper then replaces only the state of that record, provided that it has not changed.  The
+%% target does not place a child again while it is still ready for the offer that it has accepted.
 -module(holt_placement).
 
 -export([starts_here/3, may_wait/3, place/6, has_untried/4, can_decode/2]).
