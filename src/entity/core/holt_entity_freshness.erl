@@ -12,8 +12,8 @@
 %%
 %% While the store gives no answer, the copy keeps asking, but no request waits for that.
 %%
-%% Even so, a token is checked after 3 s while a script, another cluster, the other side of a
-%% netsplit or `migrate_all' takes rows, and for 10 s afterwards.  The same holds for 10 s after a
+%% Despite signatures, a token is checked after 3 s while a script, another cluster, the far side of
+%% a netsplit or `migrate_all' takes rows, and for 10 s afterwards.  The same holds for 10 s after a
 %% load has got no answer, and for about 10 s after a deploy.  Signatures never vouch while entities
 %% start elsewhere than by hash, under a row-level security policy, in a table that refuses them, or
 %% in a custom store, also one that wraps PostgreSQL.

@@ -20,8 +20,8 @@
 %% that takes it for dead swaps that mark to `reopened', and only one of the two swaps can succeed.
 %% A wrong suspicion therefore costs a repeat, but no state.
 %%
-%% Until that point a failure reopens the source, and a repeat clears the target.  After it, the
-%% types stay closed, and a repeat only opens the target.
+%% Before the commit point a failure reopens the source, and a repeat clears the target.  After it,
+%% the types stay closed, and a repeat only opens the target.
 -module(holt_copy_plan).
 
 -export([plan/2, settle/3, refusal/1, barrier/1]).
