@@ -143,8 +143,7 @@ defmodule Holt.ManualTest do
     %{nodes: [node]} = Holt.Test.start_cluster(1)
     options = for atom <- atoms(), option?(node, atom), do: to_string(atom)
     assert ~w(probe_ms on_diffs max_restarts start_ms) -- options == []
-    rare = section("docs/internals/guarantees.md", "Replication options")
-    assert options -- row_names(read(@options) <> rare) == []
+    assert options -- row_names(read(@options)) == []
   end
 
   test "the reference lists every discovery option" do
@@ -195,8 +194,7 @@ defmodule Holt.ManualTest do
   end
 
   defp explained_messages do
-    row_names(section("docs/guides/troubleshooting.md", "Log messages")) ++
-      row_names(section("docs/internals/counters.md", "Rare messages"))
+    row_names(section("docs/guides/troubleshooting.md", "Log messages"))
   end
 
   defp sources(glob), do: Enum.map_join(files(glob), &read/1)
