@@ -242,10 +242,12 @@ judge({Class, Reason} = Failure, #copy{running = Job} = Copy) ->
         {false, _} -> fail({store_error, Reason}, Noted)
     end.
 
-%% The callers are to learn of the failure, and not to time out.
+%% The callers are to learn of the failure, and not to time out.  A patient job behind this one
+%% would fail with it.
 -spec back_off(NowMs :: integer(), copy()) -> {pause, Ms :: pos_integer(), copy()} | late.
 back_off(Now, #copy{running = #job{attempts = Attempts}} = Copy) ->
-    #copy{waiting = #job{until = Until}} = Again = repeat(Copy),
+    #copy{waiting = #job{until = Own}, behind = Behind} = Again = repeat(Copy),
+    Until = lists:max([Own | [Its || #job{is_patient = true, until = Its} <- Behind]]),
     Ms = holt_backoff:pause(Attempts, ?BACKOFF),
     case Until - Now > 2 * Ms of
         true -> {pause, Ms, pause(Again)};

@@ -27,7 +27,7 @@
 -define(FOCUSES, [
     batches, batches, streams, streams, outage, backlog, senders, parting, herd, hot,
     alarms, erasure, constraint, failing, queued, waiting, deploys, readers, readers, steps,
-    tasks, tasks, tasks, tasks
+    tasks, tasks, tasks, tasks, fan_out
 ]).
 
 %% Returns `ok', or a seed that fails and why.
@@ -149,6 +149,8 @@ draw_settings() ->
         changes => one_of([30, 80, 80]),
         alarms => one_of([10, 10, 40]),
         tasks => 0,
+        task_names => [a, b],
+        task_ms => [0, 5, 300, 3000, 8000, 40000],
         names => one_of([[], [], [a, b, c]]),
         defers => one_of([8, 8, 40]),
         deletes => chance(50),
@@ -403,6 +405,7 @@ focus(readers, #{config := Config, faults := Faults} = Settings) ->
     };
 %% Tasks that are replaced, cancelled and interrupted, beside all other work.
 focus(tasks, #{config := Config, faults := Faults} = Settings) ->
+    IsSql = map_get(store, Settings) =/= map,
     LoadMs = one_of([300, 3000, 20000, 60000]),
     Settings#{
         config := Config#{state_bytes_max := 1048576, row_bytes_max := 16000000},
@@ -412,7 +415,18 @@ focus(tasks, #{config := Config, faults := Faults} = Settings) ->
         tasks := 50,
         load_ms := LoadMs,
         faults_ms := LoadMs + one_of([100, 30000]),
-        faults := [one_of([kill, stop, passivation]) | Faults]
+        faults := [one_of([kill, stop, passivation | [script || IsSql]]) | Faults]
+    };
+%% Many tasks of one entity that end together.
+focus(fan_out, Settings) ->
+    (focus(tasks, Settings))#{
+        acts := between(3, 6),
+        entities := 1,
+        depth := 1,
+        tasks := 90,
+        task_names := lists:seq(1, 20),
+        task_ms := one_of([[300], [300, 301, 305]]),
+        callback_ms := one_of([[0], [0, 5, 30]])
     };
 focus(none, Settings) ->
     Settings.
@@ -511,7 +525,7 @@ inject() ->
     has_fault(Fault) andalso inject(Fault, one_of(nodes())).
 
 %% One node goes at a time, and another takes its place.
-inject(Fault, Node) when Fault =:= kill; Fault =:= stop ->
+inject(Fault, Node) when Fault =:= kill; Fault =:= stop; Fault =:= script ->
     get(leaving) =:= undefined andalso leave(Fault, Node);
 inject(members, _Node) ->
     put(members_changed_ms, now());
@@ -553,8 +567,19 @@ leave(stop, Node) ->
         false ->
             at(one_of([20, 1000]), world, fun() -> leave(stop, Node) end)
     end;
+%% A script waits only for the entities that have had tasks, and then halts.
+leave(script, Node) ->
+    put(leaving, Node),
+    put({script_ends, Node}, true),
+    WithTasks = [Copy || Copy <- holt_sim_entity:on(Node), get({has_had_task, Copy}) =:= true],
+    [holt_sim_entity:post(Copy, {part, 5000}) || Copy <- WithTasks],
+    case WithTasks of
+        [] -> holt_sim_tasks:script_halts(Node), leave(kill, Node);
+        _ -> at(1000, world, fun() -> leave(script, Node) end)
+    end;
 leave(kill, Node) ->
     trace("node ~p goes", [Node]),
+    put({gone_ms, Node}, now()),
     put(leaving, Node),
     put(nodes, nodes() -- [Node]),
     note_trouble(0),

@@ -7,8 +7,9 @@
 %% holt_sim_alarms about late alarms, holt_sim_schedule about their order, holt_sim_places about
 %% `concurrency', holt_sim_erasure about discarded casts, holt_sim_pauses about the pauses after
 %% failures, holt_sim_wakes about the poller, holt_sim_signatures about stale reads,
-%% holt_sim_steps about long jobs, holt_sim_tasks about tasks, holt_sim_allowance about the waits of
-%% a stopping node, and holt_sim_jobs about the writer's repeats.
+%% holt_sim_steps about long jobs, holt_sim_tasks about tasks, holt_sim_marks about those of
+%% unconnected nodes, holt_sim_allowance about the waits of a stopping node, and
+%% holt_sim_jobs about the writer's repeats.
 -module(holt_sim_check).
 
 -export([begins/2, runs/3, ran/2, stepped/3, rests/1, unfinished/0, is_full/0]).

@@ -41,7 +41,7 @@ script(Depth) ->
         continues => Next(20),
         infos => Next(8),
         alarms => lists:flatmap(Alarm, alarm_keys()),
-        tasks => lists:flatmap(Task, [Name || setting(tasks) > 0, Name <- [a, b]]),
+        tasks => lists:flatmap(Task, [Name || setting(tasks) > 0, Name <- setting(task_names)]),
         deletes => setting(deletes) andalso chance(20),
         is_poison => setting(operator) =/= none andalso chance(setting(poison)),
         violates => holt_sim_constraint:draw(),

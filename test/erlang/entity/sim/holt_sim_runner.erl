@@ -12,31 +12,46 @@
 action({Name, cancel}) -> {task, Name, cancel};
 action({Name, Id}) -> {task, Name, {?MODULE, work, [Id]}, [{attempts, 1 + Id rem 3}]}.
 
-with_host({task, Name, #{} = Setting}, Copy) -> {task, Name, Setting#{host := node_of(Copy)}};
-with_host(Action, _Copy) -> Action.
+with_host({task, Name, #{} = Setting}, Copy) ->
+    put({has_had_task, Copy}, true),
+    {task, Name, Setting#{host := host(Copy)}};
+with_host(Action, _Copy) ->
+    Action.
+
+host(Copy) ->
+    case get({script_ends, node_of(Copy)}) of
+        true -> none;
+        undefined -> node_of(Copy)
+    end.
 
 id_of(#{call := Call}) ->
     {?MODULE, work, [Id]} = binary_to_term(Call),
     Id.
 
 order(Copy, Number, {prepare, Name, _Task, _Source}) ->
+    put({has_had_task, Copy}, true),
     IsEarly = holt_sim:now() < holt_sim:setting(faults_ms),
     Report =
-        case IsEarly andalso chance(20) of
-            true -> one_of([no_place, {undefined_function, {?MODULE, work, 1}}]);
-            false -> {ready, node_of(Copy)}
+        case {host(Copy), IsEarly andalso chance(20)} of
+            {none, _} -> {no_place, 2000};
+            {_, true} -> one_of([{no_place, 2000}, {undefined_function, {?MODULE, work, 1}}]);
+            {Host, false} -> {ready, Host}
         end,
     report(one_of([0, 0, 300, 5000]), Copy, {task, {Name, Number}, Report});
 order(Copy, Number, {run, Name, _Task, _Source}) ->
-    Ms = one_of([0, 5, 300, 3000, 8000, 40000]),
+    Ms = one_of(holt_sim:setting(task_ms)),
+    holt_sim_marks:runs(Copy, Ms),
     holt_sim:note_work(Ms),
     case holt_sim:is_troubled(kill) of
         true -> at(Ms div 2, node_of(Copy), fun() -> holt_sim:inject(kill, node_of(Copy)) end);
         false -> ok
     end,
     Result = {returned, term_to_binary({ok, holt_sim:id()})},
-    Report = one_of([Result, Result, {failed, {crashed, holt_sim:id()}}]),
-    report(Ms, Copy, {task, {Name, Number}, Report});
+    at(Ms, node_of(Copy), fun() ->
+        Failed = hd([failed_in_stop || get(leaving) =:= node_of(Copy)] ++ [failed]),
+        Report = one_of([Result, Result, {Failed, {crashed, holt_sim:id()}}]),
+        report(0, Copy, {task, {Name, Number}, Report})
+    end);
 order(_Copy, _Number, {dismiss, _Why}) ->
     ok.
 

@@ -7,7 +7,7 @@
 -module(holt_sim_tasks).
 
 -export([event/2, effect/2, restores/2, handles/3, written/3, rests/1]).
--export([is_busy/1, has_begun/1, in_row/1]).
+-export([is_busy/1, has_begun/1, in_row/1, is_outcome_stored/2, script_halts/1]).
 
 -import(holt_sim, [fetch/2, update/3]).
 -import(holt_sim_entity, [node_of/1, unix_ms/1]).
@@ -16,6 +16,8 @@
 
 %% The write of an outcome outlasts such an outage.
 -define(OUTAGE_MS, 300000).
+%% So many outcomes may run ahead of a call.
+-define(FEW, 8).
 
 %% What a copy should know of a task.
 -record(known, {failures = 0, outcome = none, not_before = 0}).
@@ -47,6 +49,7 @@ is_running(Copy) ->
 %% What uses up an attempt
 
 restores(Copy, Row) ->
+    put({loaded_tasks, Copy}, in_row(Row)),
     Restore = fun(Name, Task) -> restore(Copy, map_get(Name, ids(Copy)), Task) end,
     maps:foreach(Restore, in_row(Row)).
 
@@ -75,7 +78,10 @@ event({task, {_Name, Number}, Report}, Copy) ->
     case {runners(Copy), Report} of
         {#{Number := {run, Id}}, {failed, Why}} ->
             fails(Copy, Id, Why);
+        {#{Number := {run, Id}}, {failed_in_stop, _Why}} ->
+            erase({has_run, Copy, {Id, (known(Copy, Id))#known.failures}});
         {#{Number := {run, Id}}, {returned, Outcome}} ->
+            put({is_undelivered, Copy, Id}, true),
             put({task, Copy, Id}, (known(Copy, Id))#known{outcome = binary_to_term(Outcome)});
         _LateOrNoEnd ->
             ok
@@ -90,7 +96,35 @@ handles(Copy, Name, Outcome) ->
     ?ENSURE(is_map_key(Name, ids(Copy)), {outcome_of_no_task, Name}),
     Id = map_get(Name, ids(Copy)),
     ?ENSURE(Outcome =:= (known(Copy, Id))#known.outcome, {wrong_outcome, Id}),
+    erase({is_undelivered, Copy, Id}),
+    %% Whatever becomes of this handler, no other task is to run again.
+    [
+        ?ENSURE(is_outcome_stored(Copy, Other), {outcome_at_risk, Its})
+     || {Other, Its} <- maps:to_list(ids(Copy)), get({is_undelivered, Copy, Its}) =:= true
+    ],
+    is_behind_few(holt_sim_turns:request(Copy), Copy),
     Id.
+
+is_behind_few(#request{origin = call} = Call, Copy) ->
+    Count = 1 + fetch({outcomes_ahead, Copy, Call}, 0),
+    put({outcomes_ahead, Copy, Call}, Count),
+    #{sandbox := IsSandbox} = holt_sim:setting(config),
+    ?ENSURE(IsSandbox orelse Count =< ?FEW, {call_behind_outcomes, Copy});
+is_behind_few(_OtherTurn, _Copy) ->
+    ok.
+
+%% Any copy would find the same outcome for the last attempt on a lost node.
+is_outcome_stored(Copy, Name) ->
+    Outcome = (known(Copy, map_get(Name, ids(Copy))))#known.outcome,
+    case fetch({written_tasks, Copy}, get({loaded_tasks, Copy})) of
+        #{Name := #{stage := {running, _}}} -> Outcome =:= {error, node_lost};
+        #{Name := #{stage := Stage}} -> outcome(Stage) =:= Outcome;
+        #{} -> false
+    end.
+
+script_halts(Node) ->
+    Running = lists:filter(fun has_begun/1, holt_sim_entity:on(Node)),
+    ?ENSURE(Running =:= [], {script_uses_attempt, Running}).
 
 %%--------------------------------------------------------------------
 %% Attempts
@@ -126,6 +160,8 @@ effect({reply, {_, Ref}, {ok, Answer, _}}, Copy) when
     {_, #request{operation = Operation}} = get({request, Ref}),
     IsPoll = Operation =:= wake orelse Operation =:= tend,
     ?ENSURE(not IsPoll orelse map_size(runners(Copy)) =:= 0, {task_not_watched, Copy});
+effect({emit, {alarm_paused, {task, Name}, _, _, _}}, Copy) ->
+    erase({is_undelivered, Copy, maps:get(Name, ids(Copy), none)});
 effect({exit, Reason}, Copy) ->
     ?ENSURE(map_size(runners(Copy)) =:= 0, {task_outlives_entity, Copy}),
     case get({interrupted_ms, Copy}) of
@@ -186,4 +222,10 @@ rests(Copy) ->
     Ids = maps:values(ids(Copy)),
     Cancelled = [Id || {_, Id} <- maps:values(runners(Copy))] -- Ids,
     ?ENSURE(Cancelled =:= [], {cancelled_task_runs, Cancelled}),
+    [
+        ?ENSURE(holt_sim_turns:is_armed(holt_sim:now(), Copy), {outcome_waits, Id})
+     || not lists:member(clock, holt_sim:setting(faults)),
+        Id <- Ids,
+        get({is_undelivered, Copy, Id}) =:= true
+    ],
     [?ENSURE(get({is_cancelled, Copy, Id}) =:= undefined, {task_cut_off, Id}) || Id <- Ids].

@@ -158,7 +158,13 @@ runs(Id, Message, #run{callback = Callback, value = Value} = Run) ->
     ?ENSURE(Value =:= Copy#copy.value, {wrong_value_seen, Message}),
     ?ENSURE(Continues =:= [] orelse Continues =:= [Message], {ahead_of_continuation, Message}),
     State = holt_sim_states:of_copy(Id),
-    MayRunAhead = Callback =:= handle_call orelse Callback =:= handle_cast,
+    MayRunAhead =
+        case Run of
+            #run{callback = handle_info, alarm = {task, Name}} ->
+                holt_sim_tasks:is_outcome_stored(Id, Name);
+            _ ->
+                Callback =:= handle_call orelse Callback =:= handle_cast
+        end,
     IsStored = holt_sim_states:is_stored(State#state.key),
     ?ENSURE(MayRunAhead orelse IsStored, {ahead_of_save, Message}),
     ?ENSURE(Callback =:= handle_continue orelse is_fresh(Copy), {token_not_checked, Message}),

@@ -1,0 +1,69 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc The marks of the nodes that run tasks, in the place of holt_task_hosts, and the rules about
+%% the poller of an idle node that is connected to none of them.  It only says what it would wake;
+%% the fault `second_copy' takes rows.
+-module(holt_sim_marks).
+
+-export([runs/2]).
+
+-import(holt_sim, [at/3, fetch/2, one_of/1]).
+
+-include("holt_sim.hrl").
+
+%% A killed node's tasks start within 15 s: after this, a poll of 1 s and a pause of up to 6 s.
+-define(KILLED_MS, 8000).
+-define(LATE_ALARM_MS, 7000).
+
+%% The renewals of a series follow each other without a break.
+renew(Node, Series) ->
+    put({series, Node}, Series),
+    at(one_of([0, 0, 5, 300, map_get(store_ms, holt_sim:setting(config))]), Node, fun() ->
+        put({marked_ms, Node}, holt_sim:now()),
+        put({is_marked, Series}, true)
+    end),
+    at(holt_task_marks:renew_ms(), Node, fun() ->
+        case lists:any(fun holt_sim_tasks:has_begun/1, holt_sim_entity:on(Node)) of
+            true -> renew(Node, Series);
+            false -> erase({series, Node})
+        end
+    end).
+
+%% An attempt takes this long.  The other node polls during it, and after it.
+runs(Copy, Ms) ->
+    Node = holt_sim_entity:node_of(Copy),
+    get({series, Node}) =/= undefined orelse renew(Node, holt_sim:id()),
+    IsJudged = holt_sim:setting(store) =/= map andalso not lists:member(freeze, faults()),
+    [
+        at(holt_sim:between(0, Ms + 2 * ?KILLED_MS), world, fun() -> poll(Copy, Node) end)
+     || IsJudged, _ <- [1, 2, 3]
+    ].
+
+faults() ->
+    holt_sim:setting(faults).
+
+poll(Copy, Node) ->
+    Key = holt_entity_key:encode(holt_sim_entity:entity_of(Copy)),
+    [
+        judge(holt_sim_states:row(Data), Copy, Node)
+     || {Its, Data, Due} <- holt_sim_store:rows(), Its =:= Key, Due =/= none
+    ].
+
+judge(Row, Copy, Node) ->
+    Now = holt_sim:now(),
+    UnixMs = holt_sim_entity:unix_ms(Copy),
+    MarkedMs = fetch({marked_ms, Node}, none),
+    Marked = [Node || MarkedMs =/= none, Now - MarkedMs < holt_task_marks:valid_ms()],
+    IsLeft = fun(Known) ->
+        holt_task_marks:is_elsewhere(Row, holt_task_marks:strangers(Marked, Known), UnixMs)
+    end,
+    Tasks = maps:values(holt_sim_tasks:in_row(Row)),
+    IsHost = lists:member({running, Node}, [Stage || #{stage := Stage} <- Tasks]),
+    IsLate = holt_entity_schedule:next(UnixMs - ?LATE_ALARM_MS, UnixMs, #{}, Row) =/= none,
+    %% The node's first mark may be on its way.
+    IsLive = holt_sim:is_alive(Node) andalso get({is_marked, get({series, Node})}) =:= true,
+    IsLongGone = Now - fetch({gone_ms, Node}, Now) >= ?KILLED_MS,
+    ?ENSURE(not IsLeft([Node]), {task_of_member_left_alone, Copy}),
+    case IsLeft([]) of
+        true -> ?ENSURE(IsHost andalso not (IsLate orelse IsLongGone), {row_left_alone, Copy});
+        false -> ?ENSURE(not (IsHost andalso IsLive) orelse IsLate, {running_task_taken, Copy})
+    end.
