@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.ScriptTest do
-  @moduledoc "Scripts that cast and then end, which halts their VM."
+  @moduledoc "Scripts that cast or set tasks and then end, which halts their VM."
   use ExUnit.Case, async: true
   alias Holt.Test
 
@@ -45,10 +45,33 @@ defmodule Holt.ScriptTest do
     assert output =~ "gave up delivering 3 casts to 1 entities"
   end
 
-  defp start do
+  test "a script's tasks finish, or keep their attempts" do
+    file = Path.join(System.tmp_dir!(), "holt-script-#{System.pid()}.db")
+    on_exit(fn -> Enum.each(Path.wildcard(file <> "*"), &File.rm/1) end)
+    options = %{store: :holt_ct_sqlite.store(file), settle_ms: 1}
+
+    run([], """
+    Code.append_paths(#{inspect(Enum.map(:code.get_path(), &to_string/1), limit: :infinity)})
+    #{start(options)}
+    set = fn call -> fn _, state -> {:reply, :ok, state, {:task, :job, call, attempts: 1}} end end
+    wait = "if System.get_env(~s(IN_SCRIPT)), do: Process.sleep(:infinity)"
+    System.put_env("IN_SCRIPT", "1")
+    :ok = Holt.Entity.call(:#{@counter}, :long, set.({Code, :eval_string, [wait]}))
+    :ok = Holt.Entity.call(:#{@counter}, :short, set.({Process, :sleep, [500]}))
+    """)
+
+    %{nodes: [server]} = Lab.cluster(1, children: [:holt_entity.child_spec(@counter, options)])
+    Lab.ready([server], [@counter])
+    peek = fn id -> Test.call(server, Holt.Entity, :peek, [@counter, id]) end
+    assert peek.(:short) == {:ok, %{{:holt_task, :job, {:ok, :ok}} => 1}}
+    Lab.await(fn -> peek.(:long) != {:ok, %{}} end)
+    assert peek.(:long) == {:ok, %{{:holt_task, :job, {:ok, {nil, []}}} => 1}}
+  end
+
+  defp start(options \\ %{settle_ms: 100}) do
     """
     {:ok, _} = Application.ensure_all_started(:holt)
-    type = :holt_entity.child_spec(:#{@counter}, %{settle_ms: 100})
+    type = :holt_entity.child_spec(:#{@counter}, #{inspect(options)})
     {:ok, _} = Supervisor.start_child(:kernel_safe_sup, type)
     :ok = Holt.Entity.await_ready(:#{@counter}, members: 1, timeout: 60_000)
     """

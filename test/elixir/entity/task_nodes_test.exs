@@ -64,6 +64,31 @@ defmodule Holt.TaskNodesTest do
     for id <- [:called, :woken], do: assert(outcome(new, id) == {:ok, :finished})
   end
 
+  test "an idle node that is not connected takes a task only from a killed one", context do
+    leaves_tasks_alone(context.children, context)
+  end
+
+  @tag :extended
+  test "an idle node takes a task only from a killed one, on one file", context do
+    options = %{store: :holt_ct_sqlite.store(file(context)), poll_ms: 200}
+    leaves_tasks_alone([:holt_entity.child_spec(Tasks, options)], context)
+  end
+
+  test "a task that fails while its node stops uses no attempt", context do
+    [pool, type] = context.children
+    used = %{id: :used, start: {:pg, :start_link, [:used]}}
+    cluster = Lab.cluster(1, children: [pool, type, used])
+    [old] = Lab.ready(cluster.nodes, [Tasks])
+    task = {:task, :job, {Tasks, :depend, [context.journal, :used]}, attempts: 1}
+    :ok = call(old, 1, {:set, task})
+    Lab.await(fn -> runs(context) != [] end)
+    :ok = Test.shutdown(old)
+
+    [new] = Lab.ready([Test.add_node(cluster, env: [lab: [finish: true]])], [Tasks])
+    assert outcome(new, 1) == {:ok, :finished}
+    assert [key, key] = runs(context)
+  end
+
   @tag :extended
   test "a stop that cannot write uses no attempt", context do
     {old, new} = task_on_first_of_two(context.children, context)
@@ -152,6 +177,30 @@ defmodule Holt.TaskNodesTest do
     [last] = Lab.ready([Test.add_node(cluster, env: [lab: [finish: true]])], [Tasks])
     Lab.await(fn -> peek(last, :running) == {:ok, [{:ok, :finished}, :set]} end)
     assert [key, key] = runs(context)
+  end
+
+  # The first task gives the idle node the lease for polling.
+  defp leaves_tasks_alone(children, context) do
+    [idle, busy] = for _ <- 1..2, do: hd(Lab.cluster(1, children: children).nodes)
+    for node <- [idle, busy], do: Lab.ready([node], [Tasks])
+    Lab.set(idle, :finish, true)
+    :ok = call(idle, :first, {:set, {:task, :job, {:erlang, :abs, [-1]}}})
+    assert outcome(idle, :first) == {:ok, 1}
+    config = Test.call(idle, :holt_entity_config, :find, [Tasks])
+    assert Test.call(idle, :holt_entity_lease, :may_wake, [config])
+
+    question = {:holt_task_marks, :is_elsewhere, 3}
+    {:module, _} = Test.call(idle, :code, :ensure_loaded, [:holt_task_marks])
+    1 = Test.call(idle, :erlang, :trace_pattern, [question, true, [:call_count]])
+    looks = fn -> elem(Test.call(idle, :erlang, :trace_info, [question, :call_count]), 1) end
+    :ok = call(busy, 1, {:set, {:task, :job, {Tasks, :wait, [context.journal]}}})
+    Lab.await(fn -> looks.() >= 3 or length(runs(context)) > 1 end)
+    assert [key] = runs(context)
+    assert call(busy, 1, {:set, {:task, :other, :cancel}}) == :ok
+
+    :ok = Test.kill(busy)
+    Lab.await(fn -> runs(context) == [key, key] end)
+    Lab.await(fn -> peek(idle, 1) == {:ok, [{:ok, :finished}, :set, :set]} end)
   end
 
   defp task_on_first_of_two(children, context) do

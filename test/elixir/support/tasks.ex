@@ -31,6 +31,14 @@ defmodule Lab.Tasks do
     :finished
   end
 
+  @doc "Like `wait/1`, but fails once the process with this name has gone."
+  def depend(journal, name) do
+    note(journal)
+    has_gone = fn -> Process.whereis(name) == nil end
+    Lab.await(fn -> Application.get_env(:lab, :finish) || has_gone.() end, 300_000)
+    if has_gone.(), do: exit(:noproc), else: :finished
+  end
+
   defp note(journal), do: File.write!(journal, :holt_entity.request_id() <> "\n", [:append])
 
   @doc "For `Lab.client/3`: reads a chat, and sets and cancels a task of another, without `retry`."

@@ -41,7 +41,8 @@ groups() ->
         peek_disturbs_nothing,
         fire_alarm_runs_it_now
     ],
-    [{map, Cases}, {sqlite, Cases}, {postgres, Cases}].
+    OfDatabases = [rows_of_a_sandbox_stay_hidden | Cases],
+    [{map, Cases}, {sqlite, OfDatabases}, {postgres, OfDatabases}].
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(db(Config)).
@@ -52,6 +53,24 @@ end_per_group(_Group, _Config) -> ok.
 
 init_per_testcase(_Case, Config) -> holt_ct_writer:set_up([activate], Config).
 end_per_testcase(_Case, _Config) -> holt_ct_writer:tear_down().
+
+%% The test's row is due first, so a poll that has found the other has passed it.
+rows_of_a_sandbox_stay_hidden(Config) ->
+    start(Config, #{sandbox => true}),
+    ok = call(of_test, {alarm, 60000}),
+    [Left] = keys(),
+    ok = gen_server:stop('holt.holt_ct_entity.entities'),
+    start(Config, #{}),
+    Key = holt_entity_key:encode(Left),
+    Store = holt_ct_writer:store(),
+    {ok, Token, Data} = holt_entity_store:call(Store, acquire, [Key, none]),
+    {ok, Saved} = holt_entity_store:call(Store, save, [Key, Token, Data, 1]),
+    ok = call(own, {alarm, 100}),
+    ok = holt_entity:stop(?E, own),
+    await_equal({ok, #{alarm => 1}}, fun() -> holt_entity:peek(?E, own) end),
+    ?assertEqual({{[own], none}, 1}, {holt_entity:list(?E), holt_entity:count(?E)}),
+    ?assertEqual(#{1 => 1}, holt_entity:versions(?E)),
+    ?assertMatch({ok, _NotTaken}, holt_entity_store:call(Store, save, [Key, Saved, Data, 1])).
 
 entity_deletes_itself(Config) ->
     start(Config, #{}),

@@ -21,10 +21,20 @@ suite() ->
 
 all() ->
     NeedPostgres = [
-        task_starts_after_its_write, outage_uses_no_attempt, outcome_outlasts_a_slow_store
+        task_starts_after_its_write,
+        outage_uses_no_attempt,
+        outcome_outlasts_a_slow_store,
+        outcomes_share_writes,
+        rejected_outcome_undoes_no_other
     ],
     cases() ++ NeedPostgres ++
-        holt_ct:extended([long_line_waits_in_the_store, copy_takes_tasks_along, {group, sqlite}]).
+        holt_ct:extended([
+            mark_is_renewed_only_while_tasks_run,
+            long_line_waits_in_the_store,
+            free_place_is_used_after_a_long_wait,
+            copy_takes_tasks_along,
+            {group, sqlite}
+        ]).
 
 groups() ->
     [{sqlite, cases()}].
@@ -44,6 +54,10 @@ cases() ->
         killed_handler_does_not_repeat_its_task_for_ever,
         missing_function_pauses_its_task,
         tasks_have_places_of_their_own,
+        hung_tasks_are_named,
+        last_attempt_is_logged,
+        outcomes_take_turns_with_calls,
+        killed_outcome_undoes_no_other,
         outcome_follows_the_casts_of_its_task,
         outcome_outlasts_a_handler_that_takes_it,
         outcome_outlasts_a_new_version,
@@ -63,6 +77,7 @@ init_per_testcase(_Case, Config) ->
     holt_ct_writer:set_up([task_start, task_stop, task_failure], Config).
 
 end_per_testcase(_Case, _Config) ->
+    _ = logger:remove_handler(?MODULE),
     holt_ct_writer:tear_down().
 
 task_takes_two_writes(_Config) ->
@@ -311,6 +326,127 @@ long_line_waits_in_the_store(_Config) ->
     Expected = [{N, {ok, N}} || N <- lists:seq(1, 10)],
     [await_equal(Expected, fun() -> outcomes(Id) end) || Id <- Ids].
 
+%% The task has found the line too long so often that its own pause would take minutes.
+free_place_is_used_after_a_long_wait(Config) ->
+    start(#{concurrency => 1, poll_ms => 1000}),
+    {Worker, a, _} = begin_task(a, ?ONCE),
+    [ok = act(Id, [{task, Name, ?WORK} || Name <- names(1000)]) || Id <- names(10)],
+    await_equal(10000, fun() -> metric(entity_task_queue) end),
+    store_tasks(late, #{t => (stored_task(waiting))#{delays := 20}}),
+    wait_until(fun() ->
+        #{schedule := Schedule} = holt_ct_writer:row(Config, late),
+        map_get(delays, map_get(t, holt_entity_schedule:tasks(Schedule))) > 20
+    end),
+    [ok = holt_entity:delete(?E, Id) || Id <- names(10)],
+    finish(Worker, a),
+    await_equal([{t, {ok, 1}}], fun() -> outcomes(late) end).
+
+hung_tasks_are_named(_Config) ->
+    Log = record_log(),
+    start(#{concurrency => 2, warn_after_ms => 1}),
+    [{First, a, _}, {Second, b, _}] = [begin_task(Id, ?ONCE) || Id <- [a, b]],
+    Longest = fun() ->
+        [Its || #{name := ?E, longest_tasks := Its} <- map_get(instances, holt_cluster:status())]
+    end,
+    ?assertMatch([[#{id := a, name := t, since := _}, #{id := b}]], Longest()),
+    Text = holt_overview_text:format(holt_cluster:status()),
+    ?assertMatch({match, _}, re:run(Text, "longest tasks .*\n +t +a ")),
+    Findings = fun() -> holt_task_problems:find(os:system_time(millisecond) + 1) end,
+    ?assertEqual([], Findings()),
+
+    ok = act(c, {task, t, ?WORK, [{timeout, ?HOUR}]}),
+    ok = act(d, ?ONCE),
+    wait_until(fun() -> logged(Log, "have held all its places") =/= [] end),
+    ?assertMatch([_], logged(Log, "the oldest is t of holt_ct_entity a, and is at")),
+    ?assertEqual([], map_get(problems, holt_cluster:status())),
+
+    finish(First, a),
+    {Third, c, _} = received(started),
+    await_equal(2, fun() -> metric(entity_tasks_running) end),
+    ?assertEqual([], Findings()),
+    [finish(Worker, Id) || {Worker, Id} <- [{Second, b}, {Third, c}]],
+    obey(fun() -> done end),
+    await_equal([], Longest).
+
+last_attempt_is_logged(_Config) ->
+    Log = record_log(),
+    start(#{}),
+    ok = act(a, [{task, Name, {erlang, error, [broken]}, [{attempts, 2}]} || Name <- names(30)]),
+    await_equal(30, fun() -> length(outcomes(a)) end),
+    ?assertMatch([_ | _], logged(Log, "in attempt 2 of 2")),
+    ?assert(length(logged(Log, "has failed in attempt")) < 30).
+
+outcomes_share_writes(_Config) ->
+    start(#{poll_ms => ?HOUR}),
+    Entity = end_together(a, 100),
+    holt_ct_writer:hold(),
+    ok = sys:resume(Entity),
+    holt_ct_writer:release(holt_ct_writer:held()),
+    FirstHandler = holt_ct_writer:held(),
+    await_equal(100, fun() -> map_size(sys:get_state(Entity)) end),
+    Count = holt_ct_writer:count_statements(),
+    holt_ct_writer:release(FirstHandler),
+    ?assertEqual(#{}, tasks(a)),
+    ?assertEqual(1, counters:get(Count, 1)),
+    ?assertEqual(100, length(outcomes(a))).
+
+%% Each handler outlasts a turn.
+outcomes_take_turns_with_calls(_Config) ->
+    start(#{poll_ms => ?HOUR}),
+    Slow = fun(Name, _Outcome, State) ->
+        ?MODULE ! {handles, Name},
+        timer:sleep(60),
+        {noreply, State}
+    end,
+    ok = call(a, {set, on_task, Slow}),
+    ok = sys:resume(end_together(a, 100)),
+    _ = received(handles),
+    ok = act(a, {alarm, 0}),
+    {Left, State} = call(a, fun(_From, Its) -> {reply, {holt_entity:tasks(), Its}, Its} end),
+    ?assertMatch(#{alarm := 1}, State),
+    ?assert(map_size(Left) > 8),
+    ok = holt_entity:delete(?E, a).
+
+killed_outcome_undoes_no_other(_Config) ->
+    start(#{}),
+    undoes_no_other(fun(_State) -> exit(self(), kill) end).
+
+rejected_outcome_undoes_no_other(Config) ->
+    Check = <<"ALTER TABLE holt_store ADD CHECK (position('forbidden'::bytea IN data) = 0)">>,
+    {ok, _} = holt_ct_writer:sql(Config, Check),
+    start(#{}),
+    undoes_no_other(fun(State) -> {noreply, State#{forbidden => true}} end).
+
+undoes_no_other(Fail) ->
+    ok = persistent_term:put({?MODULE, fail}, Fail),
+    ok = call(a, {set, on_task, fun ?MODULE:fail_third/3}),
+    ok = sys:resume(end_together(a, 20)),
+    await_equal(19, fun() -> length(outcomes(a)) end),
+    await_equal([{task, 3}], fun() -> [Its || #{message := Its} <- holt_entity:stuck(?E)] end),
+    ?assertEqual([], starts()).
+
+fail_third(3, _Outcome, State) -> (persistent_term:get({?MODULE, fail}))(State);
+fail_third(Name, Outcome, State) -> ?E:handle_cast({add, {holt_task, Name, Outcome}}, State).
+
+mark_is_renewed_only_while_tasks_run(_Config) ->
+    start(#{}),
+    Me = self(),
+    Tell = fun(_Sql, Values, Run) ->
+        [Me ! {marked, Mark} || <<1, _:16, "$holt_tasks/", Mark/binary>> <- Values],
+        Run()
+    end,
+    ok = holt_ct_postgres:fault({through, Tell}),
+    {Worker, a, _} = begin_task(a, ?ONCE),
+    [Same, Same, Same] = [received(marked) || _ <- names(3)],
+    finish(Worker, a),
+    Server = holt_entity_store:leases(holt_ct_writer:store()),
+    %% A system message begins the server's timeout anew, and a cast sets it right again.
+    await_equal([], fun() ->
+        {data, _Started, _Types, Marks} = sys:get_state(Server),
+        ok = gen_server:cast(Server, ignored),
+        holt_task_hosts:due(Marks)
+    end).
+
 outcome_follows_the_casts_of_its_task(_Config) ->
     start(#{}),
     ok = call(a, {set, on_task, fun(_, _, State) -> {noreply, #{seen => map_get(n, State)}} end}),
@@ -415,6 +551,34 @@ obey(Order) ->
 finish(Worker, Id) ->
     Worker ! fun() -> done end,
     await_equal([{t, {ok, done}}], fun() -> outcomes(Id) end).
+
+begin_task(Id, Action) ->
+    ok = act(Id, Action),
+    received(started).
+
+%% Returns the entity, which is suspended, and has the outcomes of so many tasks in its mailbox.
+end_together(Id, Count) ->
+    ok = act(Id, [{task, Name, ?WORK, [{attempts, 1}]} || Name <- names(Count)]),
+    Workers = [element(1, received(started)) || _ <- names(Count)],
+    Entity = holt_entity:whereis(?E, Id),
+    ok = sys:suspend(Entity),
+    [Worker ! fun() -> done end || Worker <- Workers],
+    await_equal(Count, fun() ->
+        {messages, Messages} = process_info(Entity, messages),
+        length(lists:usort([Attempt || {holt_task_runner, {task, Attempt, _}} <- Messages]))
+    end),
+    Entity.
+
+names(Count) ->
+    lists:seq(1, Count).
+
+record_log() ->
+    Log = ets:new(log, [public, duplicate_bag]),
+    ok = logger:add_handler(?MODULE, holt_ct_log, #{config => Log}),
+    Log.
+
+logged(Log, Text) ->
+    [Line || {line, Line} <- ets:tab2list(Log), string:find(Line, Text) =/= nomatch].
 
 leave_task(Id) ->
     ok = act(Id, ?ONCE),
