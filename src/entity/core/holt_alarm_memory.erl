@@ -6,7 +6,8 @@
 %% A row stays due while its work waits, which may take hours.  The poller leaves it alone as long
 %% as the process that has the work lives, and reads many such rows less often.  The process
 %% of a row with tasks is looked up at every poll, even one that does not read the row, since only a
-%% wake starts those tasks again.
+%% wake starts those tasks again.  If no poll had seen them running, a backlog can delay that by one
+%% `poll_ms' per page of waiting rows, and at most `SKIP_MS_MAX'.
 %%
 %% Only so many alarms may wait for a turn in a process.  But the store does not say why a row is
 %% due, so each further row gets one `tend', which does all but run an alarm.  The rows that do have

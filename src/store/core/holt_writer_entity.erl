@@ -213,6 +213,8 @@ finish({transient, Reason}, _Duration, Now, Copy) ->
         late -> refuse(Reason, repeat(Copy));
         Paused -> Paused
     end;
+%% The statement may still run.  In a store that keeps its token at a save,
+%% it could undo a later one.
 finish({unknown, timeout} = Failure, Duration, Now, #copy{running = Job} = Copy) ->
     #profile{uses_up_tokens = MayRepeat} = Copy#copy.profile,
     case MayRepeat andalso holt_writer_job:is_write(Job) andalso is_patient(Now, Copy) of
