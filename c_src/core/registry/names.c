@@ -361,11 +361,40 @@ holt_replica_update(struct holt_replica *replica, uint64_t birth, uint64_t *seq,
 /*--------------------------------------------------------------------
  * Rows from peers */
 
+/* Of a process's rows under one key, drop_replaced() looks at so many. */
+#define REPLACED_MAX 16u
+
+/* Rows of a repair come in the order of their seq, so a stale one before this
+ * row has been passed over.  If its process has registered the duplicate key
+ * again, it goes now: a subscriber that heard of its removal after the new row
+ * would drop the process. */
+static void
+drop_replaced(struct holt_replica *replica, const struct holt_actor *actor,
+              const struct holt_row_spec *spec)
+{
+  struct holt_rows *const rows = &replica->rows;
+  uint32_t ref = holt_rows_member(rows, spec->key, spec->key_size, actor,
+                                  spec->owner_id, spec->owner_serial);
+  for (unsigned i = 0; ref != 0 && i < REPLACED_MAX; i++) {
+    const struct holt_row *const row = holt_row_at(rows, ref);
+    const uint32_t next =
+      holt_rows_member_next(rows, ref, spec->key, spec->key_size);
+    if (holt_row_stale(rows, row) && holt_row_seq(row) < spec->seq &&
+        holt_row_birth(row) != spec->birth) {
+      holt_rows_remove(rows, ref, HOLT_REASON_UNKNOWN);
+    }
+    ref = next;
+  }
+}
+
 static int
 row_received(struct holt_replica *replica, struct holt_actor *actor,
              const struct holt_row_spec *spec,
              const struct holt_row_place *place, const struct holt_time *now)
 {
+  if (actor->torn && replica->rows.kind == HOLT_KIND_DUPLICATE) {
+    drop_replaced(replica, actor, spec);
+  }
   uint32_t ref;
   const int rv = holt__row_store(replica, actor, spec, place, now, &ref);
   if (rv == 0 && actor->shown && replica->rows.kind == HOLT_KIND_UNIQUE &&

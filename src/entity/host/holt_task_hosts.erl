@@ -89,7 +89,7 @@ write([#{store := Store} | _] = Configs) ->
         at = holt_deadline:new(holt_task_marks:renew_ms())
     }.
 
-%% @doc Notes which nodes outside this cluster run tasks of a type, after a poll that has found rows.
+%% @doc Notes which nodes outside this cluster run a type's tasks, after a poll that has rows.
 -spec look(config()) -> ok.
 look(#{features := #{marked_hosts := _}, name := Type, store := Store} = Config) ->
     case holt_entity_store:use(Store, marked_hosts, [holt_task_marks:valid_ms()]) of
