@@ -412,21 +412,26 @@ killed_outcome_undoes_no_other(_Config) ->
     undoes_no_other(fun(_State) -> exit(self(), kill) end).
 
 rejected_outcome_undoes_no_other(Config) ->
-    Check = <<"ALTER TABLE holt_store ADD CHECK (position('forbidden'::bytea IN data) = 0)">>,
+    Check = <<"ALTER TABLE holt_store ADD CHECK (position('no entry'::bytea IN data) = 0)">>,
     {ok, _} = holt_ct_writer:sql(Config, Check),
     start(#{}),
-    undoes_no_other(fun(State) -> {noreply, State#{forbidden => true}} end).
+    undoes_no_other(fun(State) -> {noreply, State#{sign => <<"no entry">>}} end).
 
+%% The handler that runs first keeps failing, so no write of a handler has stored the others.
 undoes_no_other(Fail) ->
-    ok = persistent_term:put({?MODULE, fail}, Fail),
-    ok = call(a, {set, on_task, fun ?MODULE:fail_third/3}),
+    Table = ets:new(first, [public]),
+    Handle = fun(Name, Outcome, State) ->
+        _ = ets:insert_new(Table, {first, Name}),
+        case ets:lookup_element(Table, first, 2) of
+            Name -> Fail(State);
+            _ -> ?E:handle_cast({add, {holt_task, Name, Outcome}}, State)
+        end
+    end,
+    ok = call(a, {set, on_task, Handle}),
     ok = sys:resume(end_together(a, 20)),
     await_equal(19, fun() -> length(outcomes(a)) end),
-    await_equal([{task, 3}], fun() -> [Its || #{message := Its} <- holt_entity:stuck(?E)] end),
+    await_equal(1, fun() -> length(holt_entity:stuck(?E)) end),
     ?assertEqual([], starts()).
-
-fail_third(3, _Outcome, State) -> (persistent_term:get({?MODULE, fail}))(State);
-fail_third(Name, Outcome, State) -> ?E:handle_cast({add, {holt_task, Name, Outcome}}, State).
 
 mark_is_renewed_only_while_tasks_run(_Config) ->
     start(#{}),
