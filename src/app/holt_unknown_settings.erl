@@ -38,32 +38,24 @@ warn() ->
     lists:foreach(fun warn_of_module/1, lists:filter(fun ignores_setting/1, Modules)).
 
 %% A module with `use Holt' reads the setting that has its name.  So may one that is defined later.
+%% An entity type warns when it starts, since a script defines it later.
 -spec ignores_setting(module()) -> boolean().
 ignores_setting(Module) ->
     code:ensure_loaded(Module) =:= {module, Module} andalso
-        not erlang:function_exported(Module, holt_route, 1).
+        not erlang:function_exported(Module, holt_route, 1) andalso not is_entity_type(Module).
+
+-spec is_entity_type(module()) -> boolean().
+is_entity_type(Module) ->
+    Behaviours = proplists:append_values(behaviour, Module:module_info(attributes)),
+    lists:member(holt_entity, Behaviours) orelse lists:member('Elixir.Holt.Entity', Behaviours).
 
 -spec warn_of_module(module()) -> ok.
 warn_of_module(Module) ->
-    Name = holt_error:name(Module),
-    Attributes = Module:module_info(attributes),
-    Behaviours = lists:append([
-        Modules
-     || {Key, Modules} <- Attributes, Key =:= behaviour orelse Key =:= behavior
-    ]),
     ?LOG_WARNING(
-        "holt: the setting ~ts is ignored; give these options where you start that module~ts",
-        [Name, [advice(Behaviour, Name) || Behaviour <- Behaviours]],
+        "holt: the setting ~ts is ignored; give these options where you start that module",
+        [holt_error:name(Module)],
         holt_log:meta()
     ).
-
--spec advice(Behaviour :: module(), Name :: unicode:chardata()) -> unicode:chardata().
-advice('Elixir.Holt.Entity', Name) ->
-    [", as in {", Name, ", store: ...}, or use config :holt, entity_defaults: [store: ...]"];
-advice(holt_entity, _Name) ->
-    ", or put them in the setting entity_defaults";
-advice(_Other, _Name) ->
-    "".
 
 -spec is_module(atom()) -> boolean().
 is_module(Key) ->

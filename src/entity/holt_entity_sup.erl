@@ -36,9 +36,17 @@ set_up(Config) ->
     ok = holt_entity_lru:new(Config),
     ok = holt_entity_stuck:clear(map_get(name, Config)),
     ok = holt_entity_gate:new_table(Config),
+    ok = warn_of_setting(map_get(name, Config)),
     _ = holt_options:is_hosting() andalso warn_of_forgotten_stores(Config),
     Children = children(holt_options:is_hosting(), Config),
     {ok, {#{strategy => one_for_one, intensity => 5, period => 10}, Children}}.
+
+-spec warn_of_setting(module()) -> ok.
+warn_of_setting(Type) ->
+    case application:get_env(holt, Type) of
+        {ok, _Options} -> holt_entity_log:setting_ignored(Type);
+        undefined -> ok
+    end.
 
 %% Either of the two types may start first.
 -spec warn_of_forgotten_stores(holt_entity_config:config()) -> ok.

@@ -52,6 +52,8 @@
     %% The calls that await a reply, by their tags, with their deadlines.
     deferred = #{} :: #{integer() => {#request{}, Ms :: integer()}},
     attempts = #{} :: holt_entity_tasks:attempts(),
+    %% The write after which changes of the tasks are to be saved.
+    tasks_wait_for = none :: non_neg_integer() | none,
     outcomes_write = 0 :: holt_task_outcomes:write(),
     %% The entity stops as soon as those calls and attempts have ended.  It takes further calls by
     %% id only while it has an attempt.

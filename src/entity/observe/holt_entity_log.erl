@@ -8,7 +8,7 @@
 -export([event/5, notice/3, failed/3, dropped/4, dropped_in_stop/3, cast_failed/4]).
 -export([alarm_failed/5, task_paused/5, context_failed/4]).
 -export([not_synchronized/2, killed/3, shared_table/1]).
--export([store_forgotten/2, stored_state_altered/2, version_kept/2]).
+-export([store_forgotten/2, setting_ignored/1, stored_state_altered/2, version_kept/2]).
 
 %% An overload ends when no request has been refused for so long.
 -define(OVERLOAD_MS, 5000).
@@ -300,6 +300,19 @@ store_forgotten(Name, Other) ->
         "stop, while ~ts has a database; give it the option store, or put that in the setting "
         "entity_defaults; if memory is intended, name ~s as its store",
         [holt_error:name(Name), holt_error:name(Other), Map],
+        holt_log:meta(Name, #{})
+    ).
+
+-spec setting_ignored(module()) -> ok.
+setting_ignored(Name) ->
+    Type = unicode:characters_to_list(holt_error:name(Name)),
+    Forms = holt_syntax:hint(
+        "in holt_entity:child_spec/2, or put them in the setting entity_defaults",
+        "in {" ++ Type ++ ", store: ...}, or use config :holt, entity_defaults: [store: ...]"
+    ),
+    ?LOG_WARNING(
+        "holt: the setting ~ts is ignored; give these options where you start that module, as ~ts",
+        [Type, Forms],
         holt_log:meta(Name, #{})
     ).
 

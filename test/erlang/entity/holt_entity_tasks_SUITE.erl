@@ -25,6 +25,7 @@ all() ->
         outage_uses_no_attempt,
         outcome_outlasts_a_slow_store,
         outcomes_share_writes,
+        starts_share_writes,
         rejected_outcome_undoes_no_other
     ],
     cases() ++ NeedPostgres ++
@@ -389,6 +390,31 @@ outcomes_share_writes(_Config) ->
     ?assertEqual(#{}, tasks(a)),
     ?assertEqual(1, counters:get(Count, 1)),
     ?assertEqual(100, length(outcomes(a))).
+
+starts_share_writes(_Config) ->
+    start(#{poll_ms => ?HOUR, concurrency => 100}),
+    Encode = {holt_entity_state, encode_again, 5},
+    1 = call(a, {add, n}),
+    holt_ct_writer:hold(),
+    Tasks = [{task, Name, ?WORK} || Name <- names(100)],
+    1 = erlang:trace_pattern(Encode, true, [call_count]),
+    Call = holt_ct_writer:handled(a, fun(_From, State) -> {reply, ok, State, Tasks} end),
+    Write = holt_ct_writer:held(),
+    Running = maps:from_keys(names(100), #{status => running, failures => 0}),
+    Me = self(),
+    Tell = fun(_From, State) -> {reply, Me ! {tasks, holt_entity:tasks()}, State} end,
+    await_equal(Running, fun() ->
+        _ = holt_ct_writer:async(a, Tell),
+        received(tasks)
+    end),
+    ok = holt_ct_postgres:fault(none),
+    holt_ct_writer:release(Write),
+    [ok] = holt_ct_writer:results([Call]),
+    Workers = [element(1, received(started)) || _ <- names(100)],
+    ?assertEqual({call_count, 1}, erlang:trace_info(Encode, call_count)),
+    1 = erlang:trace_pattern(Encode, false, [call_count]),
+    [Worker ! fun() -> done end || Worker <- Workers],
+    await_equal(100, fun() -> length(outcomes(a)) end).
 
 %% Each handler outlasts a turn.
 outcomes_take_turns_with_calls(_Config) ->

@@ -31,7 +31,7 @@ end_per_testcase(_Case, _Config) ->
     ok = logger:unset_module_level([holt_log_merge, holt_problems]),
     [gen_server:stop(Pid) || Pid <- [whereis('holt.holt_ct_entity.entities')], is_pid(Pid)],
     ok = application:stop(holt),
-    [application:unset_env(holt, Key) || Key <- [default, ?E]].
+    [application:unset_env(holt, Key) || Key <- [default, ?E, ?MODULE]].
 
 second_bug_is_logged_and_the_first_is_counted(_Config) ->
     start(#{}),
@@ -66,8 +66,10 @@ kinds_are_bounded(_Config) ->
 
 setting_under_a_module_name(_Config) ->
     ok = application:stop(holt),
-    ok = application:set_env(holt, ?E, [{store, holt_store_map}]),
+    [ok = application:set_env(holt, Key, [{store, holt_store_map}]) || Key <- [?E, ?MODULE]],
     ok = application:start(holt),
+    ?assertMatch([_], lines("the setting holt_log_SUITE is ignored")),
+    start(#{}),
     ?assertMatch([_], lines("the setting holt_ct_entity is ignored")),
     ?assertMatch([_], lines("entity_defaults")).
 

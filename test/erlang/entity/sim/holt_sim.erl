@@ -420,9 +420,11 @@ focus(tasks, #{config := Config, faults := Faults} = Settings) ->
 %% Many tasks of one entity that end together.
 focus(fan_out, Settings) ->
     (focus(tasks, Settings))#{
-        acts := between(3, 6),
+        acts := between(3, 8),
         entities := 1,
         depth := 1,
+        load_ms := 1000,
+        faults_ms := 1100,
         tasks := 90,
         task_names := lists:seq(1, 20),
         task_ms := one_of([[300], [300, 301, 305]]),

@@ -40,7 +40,9 @@ is_busy(Copy) ->
 
 %% An attempt whose write is under way may have no runner yet.
 has_begun(Copy) ->
-    is_running(Copy) orelse fetch({announced, Copy}, []) =/= [].
+    IsReady = fun(Number) -> get({is_ready, Copy, Number}) =:= true end,
+    is_running(Copy) orelse fetch({announced, Copy}, []) =/= [] orelse
+        lists:any(IsReady, maps:keys(runners(Copy))).
 
 is_running(Copy) ->
     lists:keymember(run, 1, maps:values(runners(Copy))).
@@ -76,6 +78,8 @@ fails(Copy, Id, Why) ->
 
 event({task, {_Name, Number}, Report}, Copy) ->
     case {runners(Copy), Report} of
+        {#{Number := {prepare, _}}, {ready, _Host}} ->
+            put({is_ready, Copy, Number}, true);
         {#{Number := {run, Id}}, {failed, Why}} ->
             fails(Copy, Id, Why);
         {#{Number := {run, Id}}, {failed_in_stop, _Why}} ->
