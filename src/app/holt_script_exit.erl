@@ -41,9 +41,10 @@ run_last(_Status) ->
 %% A cast may set a task, and the handler of an outcome may cast.
 -spec run(Status :: integer()) -> ok.
 run(_Status) ->
+    HadCasts = lists:any(fun has_casts/1, ?KINDS),
     ok = await_casts(),
-    ok = stop_tasks(),
-    case lists:any(fun has_casts/1, ?KINDS) of
+    HadTasks = stop_tasks(),
+    case HadCasts orelse HadTasks of
         true -> ok = empty_outbox();
         false -> ok
     end,
@@ -65,7 +66,7 @@ empty_outbox() ->
     flush_log().
 
 %% The tasks that do not finish in time are stored as waiting, and so keep their attempts.
--spec stop_tasks() -> ok.
+-spec stop_tasks() -> HadTasks :: boolean().
 stop_tasks() ->
     ok = holt_task_setup:end_script(),
     Stopping = [
@@ -75,11 +76,11 @@ stop_tasks() ->
     ],
     case Stopping of
         [] ->
-            ok;
+            false;
         [_ | _] ->
             ok = await_exits(maps:from_list(Stopping), lists:max([At || {_, At} <- Stopping])),
             ok = await_casts(),
-            flush_log()
+            true
     end.
 
 -spec stop_entity(pid(), Ms :: pos_integer()) -> {Monitor :: reference(), holt_deadline:deadline()}.

@@ -129,7 +129,7 @@ kind(Tag, _Depth) when is_atom(Tag) ->
     Tag;
 kind(#{'__exception__' := true, '__struct__' := Module}, _Depth) ->
     Module;
-kind([{Module, Function, _, Location} | Callers], Depth) when is_atom(Module), is_list(Location) ->
+kind([{Module, Function, _, Location} | Callers], Depth) when length(Location) >= 0 ->
     [{Module, Function, [Line || {line, Line} <- Location]} | kind(Callers, Depth)];
 kind(Tuple, Depth) when is_tuple(Tuple), tuple_size(Tuple) =< 4 ->
     [kind(Element, Depth - 1) || Element <- tuple_to_list(Tuple)];

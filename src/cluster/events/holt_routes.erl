@@ -4,7 +4,7 @@
 %% native code.
 %%
 %% ```
-%%   change of key K --> all                    one list for each filter, whoever has it
+%%   change of key K --> all                    one list for all subscribers of a filter
 %%                   --> keys #{K := ...}       one look-up, however many keys are watched
 %%                   --> prefixes #{P := ...}   one look-up for each length a prefix has
 %%   member up, down --> everybody
