@@ -49,7 +49,7 @@
     | {saved, Measurements :: map(), Ms :: integer()}
     | {confirmed, Ms :: integer()}
     | unconfirmed
-    | {read, list()}
+    | {read, term()}
     | holt_writer_rejections:rejection()
     | cancelled
     | overloaded

@@ -26,6 +26,16 @@ write_gets_the_patience_of_a_job_behind_it_test() ->
     ?assertEqual([], failures([{a, save(1)}, {a, patient(Flush)}], true)),
     ?assertEqual([], failures([{a, save(1)}, {a, save(2)}, {a, patient(Flush)}], true)).
 
+part_of_a_rejected_write_gets_the_patience_of_a_later_part_test() ->
+    Submit = fun(Job, Copy) -> element(2, holt_writer_entity:submit(Job, Copy)) end,
+    Start = fun(Copy) -> element(2, holt_writer_entity:start(0, Copy)) end,
+    Authored = [(save(Number))#job{author = {request, Number}} || Number <- [1, 2]],
+    Merged = lists:foldl(Submit, holt_writer_entity:new(profile(true), <<"a">>), Authored),
+    Rejection = {rejected, {invalid_row, too_large}},
+    {again, Split} = holt_writer_entity:finish(Rejection, 0, 0, Start(Merged)),
+    Running = Start(Submit(patient(save(3)), Split)),
+    ?assertMatch({pause, _, _}, holt_writer_entity:finish({unknown, timeout}, 0, 100000, Running)).
+
 store_that_may_keep_its_token_gets_no_write_twice_test() ->
     ?assertEqual([{a, {outcome_unknown, ?TIMEOUT}}], failures([{a, patient(save(1))}], false)).
 
