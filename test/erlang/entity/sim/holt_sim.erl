@@ -426,9 +426,9 @@ focus(fan_out, Settings) ->
         load_ms := 1000,
         faults_ms := 1100,
         tasks := 90,
-        task_names := lists:seq(1, 20),
+        task_names := lists:seq(1, 30),
         task_ms := one_of([[300], [300, 301, 305]]),
-        callback_ms := one_of([[0], [0, 5, 30]])
+        callback_ms := one_of([[0], [5, 30, 60]])
     };
 focus(none, Settings) ->
     Settings.
