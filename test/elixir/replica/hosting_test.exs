@@ -219,6 +219,9 @@ defmodule Holt.HostingTest do
     %{nodes: [host]} = cluster = hosts(1, [], env: [holt: [silence_ms: :infinity]])
     caller = add_caller(cluster, [host])
     Lab.await(fn -> members(host) == [host, caller] end)
+    # An admission of a voter needs its answer, or the failure detector. `peek` proves no instance.
+    Lab.await(fn -> call(caller, Holt.Cluster, :ready?, [[members: 2]]) end)
+    Lab.await(fn -> call(host, :holt_ready, :peek, []) == :not_checked end)
     :ok = Test.freeze(caller)
     Lab.await(fn -> call(host, Holt.Cluster, :ready?, []) end, 20_000)
     add(host, populate(host), 1)
