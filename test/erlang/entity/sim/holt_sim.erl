@@ -419,12 +419,17 @@ focus(tasks, #{config := Config, faults := Faults} = Settings) ->
     };
 %% Many tasks of one entity that end together.
 focus(fan_out, Settings) ->
-    (focus(tasks, Settings))#{
+    #{config := Config, faults := Faults} = Tasks = focus(tasks, Settings),
+    Tasks#{
+        config := Config#{concurrency := one_of([infinity, infinity, infinity, 2])},
+        load := [call, call, retry, casts],
         acts := between(3, 8),
         entities := 1,
         depth := 1,
-        load_ms := 1000,
-        faults_ms := 1100,
+        deletes := false,
+        load_ms := 3000,
+        faults_ms := 3100,
+        faults := [Fault || Fault <- Faults, chance(30)],
         tasks := 90,
         task_names := lists:seq(1, 30),
         task_ms := one_of([[300], [300, 301, 305]]),

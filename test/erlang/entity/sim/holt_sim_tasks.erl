@@ -16,7 +16,7 @@
 
 %% The write of an outcome outlasts such an outage.
 -define(OUTAGE_MS, 300000).
-%% So many outcomes may run ahead of a call.
+%% Outcomes run ahead of a call only if at most so many wait.
 -define(FEW, 8).
 
 %% What a copy should know of a task.
@@ -102,20 +102,17 @@ handles(Copy, Name, Outcome) ->
     ?ENSURE(Outcome =:= (known(Copy, Id))#known.outcome, {wrong_outcome, Id}),
     erase({is_undelivered, Copy, Id}),
     %% Whatever becomes of this handler, no other task is to run again.
-    [
-        ?ENSURE(is_outcome_stored(Copy, Other), {outcome_at_risk, Its})
+    Others = [
+        Other
      || {Other, Its} <- maps:to_list(ids(Copy)), get({is_undelivered, Copy, Its}) =:= true
     ],
-    is_behind_few(holt_sim_turns:request(Copy), Copy),
-    Id.
-
-is_behind_few(#request{origin = call} = Call, Copy) ->
-    Count = 1 + fetch({outcomes_ahead, Copy, Call}, 0),
-    put({outcomes_ahead, Copy, Call}, Count),
+    [?ENSURE(is_outcome_stored(Copy, Other), {outcome_at_risk, Other}) || Other <- Others],
     #{sandbox := IsSandbox} = holt_sim:setting(config),
-    ?ENSURE(IsSandbox orelse Count =< ?FEW, {call_behind_outcomes, Copy});
-is_behind_few(_OtherTurn, _Copy) ->
-    ok.
+    [
+        ?ENSURE(IsSandbox orelse length(Others) < ?FEW, {call_behind_outcomes, Copy})
+     || #request{origin = call} <- [holt_sim_turns:request(Copy)]
+    ],
+    Id.
 
 %% Any copy would find the same outcome for the last attempt on a lost node.
 is_outcome_stored(Copy, Name) ->
