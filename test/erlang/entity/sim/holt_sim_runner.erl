@@ -46,6 +46,9 @@ order(Copy, Number, {run, Name, _Task, _Source}) ->
         true -> at(Ms div 2, node_of(Copy), fun() -> holt_sim:inject(kill, node_of(Copy)) end);
         false -> ok
     end,
+    %% A request meets the outcomes that end together with this one.
+    IsMet = holt_sim:now() + Ms < holt_sim:setting(load_ms) andalso chance(5),
+    IsMet andalso at(Ms + 1, world, fun holt_sim_client:act/0),
     Result = {returned, term_to_binary({ok, holt_sim:id()})},
     at(Ms, node_of(Copy), fun() ->
         Failed = hd([failed_in_stop || get(leaving) =:= node_of(Copy)] ++ [failed]),
