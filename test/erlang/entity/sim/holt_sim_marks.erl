@@ -62,8 +62,9 @@ judge(Row, Copy, Node) ->
     %% The node's first mark may be on its way.
     IsLive = holt_sim:is_alive(Node) andalso get({is_marked, get({series, Node})}) =:= true,
     IsLongGone = Now - fetch({gone_ms, Node}, Now) >= ?KILLED_MS,
+    ?ENSURE(Marked =:= [] orelse not IsLongGone, {mark_outlasts_its_node, Node}),
     ?ENSURE(not IsLeft([Node]), {task_of_member_left_alone, Copy}),
     case IsLeft([]) of
-        true -> ?ENSURE(IsHost andalso not (IsLate orelse IsLongGone), {row_left_alone, Copy});
+        true -> ?ENSURE(IsHost andalso not IsLate, {row_left_alone, Copy});
         false -> ?ENSURE(not (IsHost andalso IsLive) orelse IsLate, {running_task_taken, Copy})
     end.
