@@ -145,8 +145,8 @@ close_with_lost_log(Db, #watch{path = Path, real_path = Real, log = [Wal, _]} = 
             close_without_write(Db, Watch);
         _MayHaveBeenOpened ->
             ?LOG_ERROR(
-                "holt: the -wal of ~ts was deleted, and another program has used the file since; "
-                "any changes that were only in that -wal are lost",
+                "holt: the -wal of ~ts was deleted, and another program may have used the file "
+                "since; any changes that were only in that -wal are lost",
                 [Path],
                 holt_log:meta(holt_store_sqlite, #{path => Path})
             ),
