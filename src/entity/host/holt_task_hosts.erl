@@ -2,8 +2,8 @@
 %% @private
 %% @doc Writes and reads the marks of {@link holt_task_marks}.
 %%
-%% The {@link holt_entity_lease} of a table renews those of all its types in one statement.  That
-%% runs beside its claims, which do not wait for it.
+%% The {@link holt_entity_lease} of a table renews those of all its types together.  That runs
+%% beside its claims, which do not wait for it.
 -module(holt_task_hosts).
 
 %% For holt_entity_lease
@@ -80,14 +80,22 @@ write([]) ->
 write([#{store := Store} | _] = Configs) ->
     Marks = [
         {Kind, Actor}
-     || #{kind := Kind, supervisor := Sup} <- lists:sublist(Configs, ?MARKS_MAX),
+     || #{kind := Kind, supervisor := Sup} <- Configs,
         #{actor := Actor} <- [holt_nif:info(Sup)]
     ],
-    _ = [spawn(holt_entity_store, use, [Store, mark_hosts, [Marks]]) || Marks =/= []],
+    ok = start_statements(Marks, Store),
     #renewals{
         types = maps:from_list([{Type, {Config, renewed}} || #{name := Type} = Config <- Configs]),
         at = holt_deadline:new(holt_task_marks:renew_ms())
     }.
+
+-spec start_statements([{Kind :: binary(), host()}], holt_entity_store:store()) -> ok.
+start_statements([], _Store) ->
+    ok;
+start_statements(Marks, Store) ->
+    {First, Others} = lists:split(min(length(Marks), ?MARKS_MAX), Marks),
+    _ = spawn(holt_entity_store, use, [Store, mark_hosts, [First]]),
+    start_statements(Others, Store).
 
 %% @doc Notes which nodes outside this cluster run a type's tasks, after a poll that has rows.
 -spec look(config()) -> ok.
