@@ -62,13 +62,13 @@ fact({tasks, Type}) ->
     case holt_entity_config:find(Type) of
         {invalid, _NotRunning} ->
             [];
-        Config ->
+        #{} ->
             Longest = [
                 #{id => holt_entity_sandbox:id(Id), name => Name, node => node(), since => Since}
              || #{id := Id, name := Name, since := Since} <-
                     holt_running_tasks:longest(Type, ?TASKS_MAX)
             ],
-            Count = holt_entity_metrics:get(Config, entity_tasks_running),
+            Count = holt_running_tasks:count(Type),
             [{{tasks, Type}, Count}, {{longest_tasks, Type}, Longest}]
     end;
 fact(_Other) ->

@@ -14,7 +14,6 @@
     | entity_refusals
     | entity_alarms_overdue
     | entity_handler_queue
-    | entity_tasks_running
     | entity_task_queue
     | entity_activations
     | entity_activation_crashes
@@ -22,7 +21,7 @@
 
 -spec new() -> counters().
 new() ->
-    counters:new(9, []).
+    counters:new(8, []).
 
 -spec index(counted()) -> pos_integer().
 index(entity_saves) -> 1;
@@ -32,8 +31,7 @@ index(entity_handler_queue) -> 4;
 index(slow_callbacks) -> 5;
 index(entity_activations) -> 6;
 index(entity_activation_crashes) -> 7;
-index(entity_tasks_running) -> 8;
-index(entity_task_queue) -> 9.
+index(entity_task_queue) -> 8.
 
 -spec add(module() | holt_entity_config:config(), counted(), integer()) -> ok.
 add(#{counters := Counters}, Metric, Amount) ->
@@ -89,13 +87,13 @@ samples(Name) ->
                 entity_refusals,
                 entity_alarms_overdue,
                 entity_handler_queue,
-                entity_tasks_running,
                 entity_task_queue
             ],
             [
                 {states_discarded, none, holt_store_map_conflicts:discarded(Name)},
                 {entities_active, none, holt_entity_names:count(Config, node())},
                 {entity_store_queue, none, store_queue(Config)},
+                {entity_tasks_running, none, holt_running_tasks:count(Name)},
                 {entity_casts_failing, none, holt_entity_stuck:count(Name, cast)}
                 | [{Of, none, counters:get(Counters, index(Of))} || Of <- Counted]
             ];

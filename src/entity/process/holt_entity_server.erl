@@ -453,8 +453,9 @@ take({holt_entity_delivery, _, process, _, Reason}, Data) ->
     step({stop, {courier, Reason}}, Data);
 take({holt_task_runner, Event}, Data) ->
     begin_work(Event, Data);
-take({{holt_task_runner, Number}, _, process, _, Reason}, #data{runners = Runners} = Data) ->
-    lists:foldl(fun begin_work/2, Data, holt_task_runner:exited(Number, Reason, Runners));
+take({{holt_task_runner, Number}, _, process, _, Reason}, Data) ->
+    Events = holt_task_runner:exited(Number, Reason, Data#data.config, Data#data.runners),
+    lists:foldl(fun begin_work/2, Data, Events);
 take({holt_entity_places, granted, Question}, #data{question = Question} = Data) ->
     begin_work(granted, Data#data{question = none});
 take({holt_entity_places, granted, _Repeated}, Data) ->

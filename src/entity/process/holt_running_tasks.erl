@@ -4,9 +4,9 @@
 -module(holt_running_tasks).
 
 %% For runners
--export([add/4, remove/2]).
+-export([add/4, remove/1]).
 %% For the node
--export([new_table/0, types/0, longest/2, all_places/1]).
+-export([new_table/0, types/0, count/1, longest/2, all_places/1]).
 
 -export_type([entry/0, task/0]).
 
@@ -22,18 +22,16 @@ new_table() ->
     ok.
 
 %% @doc Enters the task of the calling runner.
--spec add(config(), {Id :: term(), Name :: term()}, timeout(), Worker :: pid()) -> entry().
-add(#{name := Type} = Config, {Id, Name}, Timeout, Worker) ->
+-spec add(Type :: module(), {Id :: term(), Name :: term()}, timeout(), pid()) -> entry().
+add(Type, {Id, Name}, Timeout, Worker) ->
     Since = os:system_time(millisecond),
     Entry = {Type, Since, self()},
     Task = #{id => Id, name => Name, since => Since, timeout => Timeout, worker => Worker},
-    ok = holt_entity_metrics:add(Config, entity_tasks_running, 1),
     ok = write(insert, {Entry, Task}),
     Entry.
 
--spec remove(config(), entry()) -> ok.
-remove(Config, Entry) ->
-    ok = holt_entity_metrics:add(Config, entity_tasks_running, -1),
+-spec remove(entry()) -> ok.
+remove(Entry) ->
     write(delete, Entry).
 
 %% A task may outlast the application.
@@ -54,6 +52,15 @@ types() ->
 -spec types(entry() | '$end_of_table') -> [module()].
 types('$end_of_table') -> [];
 types({Type, _Since, _Runner}) -> [Type | types(ets:next(?MODULE, {Type, last, last}))].
+
+%% @doc Returns the number of a type's tasks.  A runner that was killed has left its entry behind.
+-spec count(Type :: module()) -> non_neg_integer().
+count(Type) ->
+    try ets:select(?MODULE, [{{{Type, '_', '$1'}, '_'}, [], ['$1']}]) of
+        Runners -> length(lists:filter(fun erlang:is_process_alive/1, Runners))
+    catch
+        error:badarg -> 0
+    end.
 
 %% @doc Returns a type's tasks, the oldest first.
 -spec longest(Type :: module(), Max :: non_neg_integer()) -> [task()].

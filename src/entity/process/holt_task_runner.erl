@@ -8,7 +8,7 @@
 -module(holt_task_runner).
 
 %% For the entity
--export([order/5, exited/3]).
+-export([order/5, exited/4]).
 %% For spawn
 -export([init/2, work/2]).
 
@@ -88,10 +88,11 @@ dismiss(Pid, Why) ->
     end.
 
 %% @doc Returns the event for a runner's exit, unless it has been dismissed since.
--spec exited(Number :: pos_integer(), Reason :: term(), runners()) -> [holt_entity_machine:event()].
-exited(Number, Reason, Runners) ->
+-spec exited(Number :: pos_integer(), Reason :: term(), holt_entity_config:config(), runners()) ->
+    [holt_entity_machine:event()].
+exited(Number, Reason, Config, Runners) ->
     case Runners of
-        #{Number := {_, _, Name}} -> [{task, {Name, Number}, {failed, {crashed, Reason}}}];
+        #{Number := {_, _, Name}} -> [{task, {Name, Number}, failure({crashed, Reason}, Config)}];
         #{} -> []
     end.
 
@@ -169,14 +170,14 @@ report(Report, Earlier, #runner{entity = Entity, name = Name, number = Number} =
     end.
 
 -spec run(#runner{}) -> ok.
-run(#runner{config = Config, task = #{timeout := Timeout}} = Runner) ->
+run(#runner{config = #{name := Type} = Config, task = #{timeout := Timeout}} = Runner) ->
     Began = erlang:monotonic_time(),
     ok = emit(task_start, #{count => 1}, #{}, Runner),
     Worker = spawn_link(?MODULE, work, [self(), Runner]),
-    Entry = holt_running_tasks:add(Config, {Runner#runner.id, Runner#runner.name}, Timeout, Worker),
+    Entry = holt_running_tasks:add(Type, {Runner#runner.id, Runner#runner.name}, Timeout, Worker),
     ok = holt_entity_lease:note_task(Config),
     End = watch(Worker, none, Timeout, Runner),
-    ok = holt_running_tasks:remove(Config, Entry),
+    ok = holt_running_tasks:remove(Entry),
     Duration = erlang:monotonic_time() - Began,
     ok = emit(task_stop, #{duration => Duration}, #{result => result(End)}, Runner),
     case End of

@@ -31,6 +31,7 @@ all() ->
     cases() ++ NeedPostgres ++
         holt_ct:extended([
             mark_is_renewed_only_while_tasks_run,
+            marks_may_exceed_one_statement,
             long_line_waits_in_the_store,
             free_place_is_used_after_a_long_wait,
             copy_takes_tasks_along,
@@ -51,6 +52,8 @@ cases() ->
         waiting_task_makes_way,
         task_that_crashes_its_entity_is_stuck,
         stop_waits_for_a_task,
+        killed_runner_is_not_counted,
+        runner_killed_in_a_stop_uses_no_attempt,
         failing_handler_is_repeated_alone,
         killed_handler_does_not_repeat_its_task_for_ever,
         missing_function_pauses_its_task,
@@ -254,6 +257,30 @@ stop_waits_for_a_task(_Config) ->
     start(#{}),
     obey(fun() -> done end),
     await_equal([{later, {ok, done}}, {t, {ok, 1}}], fun() -> outcomes(a) end).
+
+killed_runner_is_not_counted(_Config) ->
+    start(#{}),
+    {Worker, a, _} = begin_task(a, ?ONCE),
+    kill_runner(Worker),
+    await_equal([{t, {error, {crashed, killed}}}], fun() -> outcomes(a) end),
+    ?assertEqual(0, metric(entity_tasks_running)).
+
+runner_killed_in_a_stop_uses_no_attempt(_Config) ->
+    start(#{handoff_ms => ?HOUR}),
+    {Worker, a, _} = begin_task(a, ?ONCE),
+    Idle = ask(b, fun erlang:self/0),
+    Stop = holt_ct_writer:spawn_call(fun() -> gen_server:stop(?TREE) end),
+    await_exit(Idle),
+    kill_runner(Worker),
+    ?assertEqual([ok], holt_ct_writer:results([Stop])),
+    start(#{}),
+    ?assertEqual([], outcomes(a)),
+    obey(fun() -> done end),
+    await_equal([{t, {ok, done}}], fun() -> outcomes(a) end).
+
+kill_runner(Worker) ->
+    {links, [Runner]} = process_info(Worker, links),
+    true = exit(Runner, kill).
 
 %% The stored outcomes are larger than a state may be.
 failing_handler_is_repeated_alone(_Config) ->
@@ -461,14 +488,9 @@ undoes_no_other(Fail) ->
 
 mark_is_renewed_only_while_tasks_run(_Config) ->
     start(#{}),
-    Me = self(),
-    Tell = fun(_Sql, Values, Run) ->
-        [Me ! {marked, Mark} || <<1, _:16, "$holt_tasks/", Mark/binary>> <- Values],
-        Run()
-    end,
-    ok = holt_ct_postgres:fault({through, Tell}),
+    report_marks(),
     {Worker, a, _} = begin_task(a, ?ONCE),
-    [Same, Same, Same] = [received(marked) || _ <- names(3)],
+    [Same, Same, Same] = marks(3),
     finish(Worker, a),
     Server = holt_entity_store:leases(holt_ct_writer:store()),
     %% A system message begins the server's timeout anew, and a cast sets it right again.
@@ -477,6 +499,26 @@ mark_is_renewed_only_while_tasks_run(_Config) ->
         ok = gen_server:cast(Server, ignored),
         holt_task_hosts:due(Marks)
     end).
+
+marks_may_exceed_one_statement(_Config) ->
+    start(#{}),
+    report_marks(),
+    Config = holt_entity_config:find(?E),
+    Kinds = [integer_to_binary(N) || N <- lists:seq(101, 400)],
+    Types = [Config#{name := binary_to_atom(Kind), kind := Kind} || Kind <- Kinds],
+    _ = holt_task_hosts:renew(lists:foldl(fun holt_task_hosts:add/2, holt_task_hosts:new(), Types)),
+    ?assertEqual(Kinds, lists:usort([binary:part(Mark, 0, 3) || Mark <- marks(length(Kinds))])).
+
+report_marks() ->
+    Me = self(),
+    Report = fun(_Sql, Values, Run) ->
+        [Me ! {marked, Mark} || <<1, _:16, "$holt_tasks/", Mark/binary>> <- lists:usort(Values)],
+        Run()
+    end,
+    ok = holt_ct_postgres:fault({through, Report}).
+
+marks(Count) ->
+    [received(marked) || _ <- lists:seq(1, Count)].
 
 outcome_follows_the_casts_of_its_task(_Config) ->
     start(#{}),
@@ -665,6 +707,6 @@ ask(Id, Fun) -> call(Id, fun(_From, State) -> {reply, Fun(), State} end).
 tasks(Id) -> ask(Id, fun holt_entity:tasks/0).
 stuck(Name) -> hd([Its || #{message := {task, Of}} = Its <- holt_entity:stuck(?E), Of =:= Name]).
 version() -> persistent_term:get(?MODULE).
-metric(Name) -> holt_entity_metrics:get(holt_entity_config:find(?E), Name).
+metric(Name) -> element(3, lists:keyfind(Name, 1, holt_entity_metrics:samples(?E))).
 await_exit(Pid) -> wait_until(fun() -> not is_process_alive(Pid) end).
 in_store(Call, Arguments) -> holt_entity_store:call(holt_ct_writer:store(), Call, Arguments).
