@@ -11,11 +11,10 @@
 %% about as much as the copy.
 -module(holt_entity_hibernation).
 
--export([idle_ms/0, prepare/1, prolong/1, delay_ms/2]).
+-export([prepare/1, prolong/1, delay_ms/2]).
 
 -export_type([awake/0]).
 
--define(IDLE_MS, 2000).
 -define(LARGE_WORDS, 4096).
 -define(LARGE_MS, 55000).
 
@@ -27,11 +26,6 @@
 }).
 
 -type awake() :: #awake{} | none.
-
-%% @doc Returns after which time without a message an entity counts as idle.
--spec idle_ms() -> pos_integer().
-idle_ms() ->
-    ?IDLE_MS.
 
 %% @doc Returns the terms on which an entity that is about to hibernate stays awake afterwards.
 %% It has to measure itself now, since the message that wakes it may be large.
@@ -57,9 +51,9 @@ live_words(Small) ->
     Small.
 
 %% @doc Notes a request.
--spec prolong(awake()) -> awake().
-prolong(none) -> none;
-prolong(Awake) -> Awake#awake{until = holt_deadline:new(?LARGE_MS)}.
+-spec prolong(#awake{}) -> #awake{}.
+prolong(Awake) ->
+    Awake#awake{until = holt_deadline:new(?LARGE_MS)}.
 
 %% @doc Returns how much longer an idle entity stays awake.
 -spec delay_ms(awake(), holt_entity_server:server()) -> non_neg_integer().

@@ -9,12 +9,15 @@
 %% save that is slow or fails must not abort the upgrade.
 -module(holt_entity_loop).
 
--compile({inline, [continue/3, loop/3]}).
+-compile({inline, [continue/3, loop/3, prolong/1]}).
 
 -export([enter/2]).
 %% For hibernate and sys
 -export([wake/3, system_continue/3, system_terminate/4, system_code_change/4]).
 -export([system_get_state/1, system_replace_state/2, format_status/2]).
+
+%% An entity that has had no message for so long counts as idle.
+-define(IDLE_MS, 2000).
 
 -type server() :: holt_entity_server:server().
 -type debug() :: [sys:dbg_opt()].
@@ -40,7 +43,7 @@ wake(Parent, Server, Awake) ->
 
 -spec loop(Parent :: pid(), server(), awake()) -> no_return().
 loop(Parent, Server, Awake) ->
-    loop(Parent, Server, Awake, holt_entity_hibernation:idle_ms()).
+    loop(Parent, Server, Awake, ?IDLE_MS).
 
 -spec loop(Parent :: pid(), server(), awake(), Ms :: pos_integer()) -> no_return().
 loop(Parent, Server, Awake, Ms) ->
@@ -57,8 +60,7 @@ loop(Parent, Server, Awake, Ms) ->
                     ok = gen:reply(From, {error, delayed}),
                     loop(Parent, Server, Awake);
                 false ->
-                    Next = holt_entity_server:serve(Call, Server),
-                    continue(Parent, Next, holt_entity_hibernation:prolong(Awake))
+                    continue(Parent, holt_entity_server:serve(Call, Server), prolong(Awake))
             end;
         Message ->
             continue(Parent, holt_entity_server:serve(Message, Server), Awake)
@@ -68,6 +70,11 @@ loop(Parent, Server, Awake, Ms) ->
             Left -> loop(Parent, Server, Awake, Left)
         end
     end.
+
+%% A call to a small entity needs no further module.
+-spec prolong(awake()) -> awake().
+prolong(none) -> none;
+prolong(Awake) -> holt_entity_hibernation:prolong(Awake).
 
 -spec hibernate(Parent :: pid(), server(), awake()) -> no_return().
 hibernate(Parent, Server, Awake) ->

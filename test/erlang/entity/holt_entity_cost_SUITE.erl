@@ -195,6 +195,7 @@ reads_take_no_step_of_the_machine(_Config) ->
     Read = fun() -> [#{n := 1} = call(a, get) || _ <- lists:seq(1, 1000)] end,
     ?assert(count_calls({holt_entity_machine, step, 3}, Read) < 100),
     ?assert(count_calls({holt_call, run, 4}, Read) < 100),
+    ?assert(count_calls({holt_entity_hibernation, prolong, 1}, Read) < 100),
     ok = call(a, {alarm, 50}),
     wait_until(fun() -> call(a, get) =:= #{n => 1, alarm => 1} end).
 
