@@ -13,10 +13,10 @@
 %%
 %% <b>The log has gone.</b>  Another program does that as it closes, if this OS process has dropped
 %% its locks.  The connection still has the log, and an ordinary close saves the changes in it.  But
-%% it would corrupt a file that another process has opened since.  Such a process has the file
-%% locked, or has left a `-wal', or has changed the file as it closed, which the file's time shows
-%% to the second.  With any sign of that, the connection closes behind a read-only one, and so
-%% writes nothing.
+%% it would corrupt a file that another process has changed since.  Such a process has the file
+%% locked, or has left changes in a `-wal', or has changed the file as it closed, which the file's
+%% time shows to the second.  With any sign of that, the connection closes behind a read-only one,
+%% and so writes nothing.
 -module(holt_sqlite_watch).
 
 -export([open/2, look/1, before_write/1, after_write/1, take_log/2, close/2]).
@@ -135,23 +135,41 @@ close(Db, Watch) ->
         log_is_left -> close_with_left_log(Db, take_log(Db, Watch))
     end.
 
-%% A process that opens the file after this look keeps the close from getting its lock.
+%% A process that has the file open, even since after this look, keeps the close from getting its
+%% lock.  Its `-wal' then stays, which a close that has saved the changes deletes.
 -spec close_with_lost_log(db(), watch()) -> ok.
-close_with_lost_log(Db, #watch{path = Path, real_path = Real, log = [Wal, _]} = Watch) ->
-    case {log(Real), holt_sqlite_file:info(Real)} of
-        {[missing, _Shm], {ok, #file_info{mtime = Changed}}} when Changed =< Watch#watch.seen ->
-            holt_sqlite_driver:close(Db);
-        {[Wal, _OnlyShmIsLost], _} ->
+close_with_lost_log(Db, #watch{real_path = Real, log = [Wal, _], seen = Seen} = Watch) ->
+    [WalPath, _Shm] = log_paths(Real),
+    case {identity(WalPath), is_empty(WalPath), holt_sqlite_file:info(Real)} of
+        {Wal, _, _OnlyShmIsLost} ->
             close_without_write(Db, Watch);
-        _MayHaveBeenOpened ->
-            ?LOG_ERROR(
-                "holt: the -wal of ~ts was deleted, and another program may have used the file "
-                "since; any changes that were only in that -wal are lost",
-                [Path],
-                holt_log:meta(holt_store_sqlite, #{path => Path})
-            ),
+        {_, true, {ok, #file_info{mtime = Changed}}} when Changed =< Seen ->
+            ok = holt_sqlite_driver:close(Db),
+            case identity(WalPath) of
+                missing -> ok;
+                _OfAnotherProcess -> log_loss(Watch)
+            end;
+        _MayHaveBeenWritten ->
+            ok = log_loss(Watch),
             close_without_write(Db, Watch)
     end.
+
+%% Any connection that finds no `-wal' creates an empty one, also a reader of this node.
+-spec is_empty(WalPath :: binary()) -> boolean().
+is_empty(WalPath) ->
+    case holt_sqlite_file:info(WalPath) of
+        {ok, #file_info{size = Bytes}} -> Bytes =:= 0;
+        {error, Posix} -> Posix =:= enoent
+    end.
+
+-spec log_loss(watch()) -> ok.
+log_loss(#watch{path = Path}) ->
+    ?LOG_ERROR(
+        "holt: the -wal of ~ts was deleted, and another program may have used the file since; "
+        "any changes that were only in that -wal are lost",
+        [Path],
+        holt_log:meta(holt_store_sqlite, #{path => Path})
+    ).
 
 %% SQLite's close writes only under an exclusive lock.  The reader's shared lock denies that to the
 %% writer, and a read-only descriptor cannot take it.

@@ -28,6 +28,7 @@ all() ->
         last_user_closes_the_file,
         moved_file_takes_no_write,
         deleted_log_takes_no_write,
+        lost_log_is_not_saved_under_another_reader,
         write_that_loses_its_log_is_not_acknowledged,
         replaced_file_gets_no_old_log,
         log_that_cannot_be_moved_in_is_set_aside,
@@ -188,6 +189,15 @@ deleted_log_takes_no_write(Config) ->
         {ok, _} = file:read_file(Path),
         "1\n" = shell(Path, "'SELECT count(*) FROM holt_store'")
     end,
+    DeleteBeforeFirstRead = fun(Path) ->
+        #{driver := Driver, names := #{write := Writer}} = handle(Path),
+        ok = sys:suspend(Writer),
+        (Delete(["-wal"]))(Path),
+        Read = fun(Db) -> catch holt_sqlite_driver:query(Db, "SELECT * FROM holt_store") end,
+        _ = holt_sqlite_file:with(Driver, Path, read, Read),
+        ?assertEqual({ok, <<>>}, file:read_file(<<Path/binary, "-wal">>)),
+        ok = sys:resume(Writer)
+    end,
     Try = fun(Spoil) ->
         Path = new_path(Config),
         holt_ct_local:start(#{store => store(Path)}),
@@ -201,7 +211,23 @@ deleted_log_takes_no_write(Config) ->
         stop()
     end,
     Deletions = lists:map(Delete, [["-wal"], ["-shm"], ["-wal", "-shm"]]),
-    lists:foreach(Try, [DropLocksAndLook | Deletions]).
+    lists:foreach(Try, [DropLocksAndLook, DeleteBeforeFirstRead | Deletions]).
+
+lost_log_is_not_saved_under_another_reader(Config) ->
+    #{path := Path, names := #{write := Writer}} = handle(new_path(Config)),
+    holt_ct_local:start(#{store => store(Path)}),
+    1 = call(a, {add, n}),
+    ok = sys:suspend(Writer),
+    [ok = file:delete(<<Path/binary, Log/binary>>) || Log <- [<<"-wal">>, <<"-shm">>]],
+    Shell = hold(Path, "BEGIN;\nSELECT 1 FROM sqlite_master WHERE 0;"),
+    ?assertEqual({ok, <<>>}, file:read_file(<<Path/binary, "-wal">>)),
+    Before = contents(Path),
+    Logged = holt_ct_types:count_calls({holt_sqlite_watch, log_loss, 1}, fun() ->
+        ok = sys:resume(Writer),
+        stop()
+    end),
+    ?assertEqual({1, true}, {Logged, contents(Path) =:= Before}),
+    port_close(Shell).
 
 write_that_loses_its_log_is_not_acknowledged(Config) ->
     #{path := Path} = Handle = handle(new_path(Config)),
