@@ -51,7 +51,7 @@ defmodule Holt.ScriptTest do
     options = %{store: :holt_ct_sqlite.store(file), settle_ms: 1}
 
     run([], """
-    Code.append_paths(#{inspect(Enum.map(:code.get_path(), &to_string/1), limit: :infinity)})
+    :code.add_pathsz(#{inspect(:code.get_path(), limit: :infinity)})
     #{start(options)}
     set = fn call -> fn _, state -> {:reply, :ok, state, {:task, :job, call, attempts: 1}} end end
     wait = "if System.get_env(~s(IN_SCRIPT)), do: Process.sleep(:infinity)"
