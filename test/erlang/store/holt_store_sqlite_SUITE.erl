@@ -222,11 +222,13 @@ lost_log_is_not_saved_under_another_reader(Config) ->
     Shell = hold(Path, "BEGIN;\nSELECT 1 FROM sqlite_master WHERE 0;"),
     ?assertEqual({ok, <<>>}, file:read_file(<<Path/binary, "-wal">>)),
     Before = contents(Path),
-    Logged = holt_ct_types:count_calls({holt_sqlite_watch, log_loss, 1}, fun() ->
-        ok = sys:resume(Writer),
-        stop()
-    end),
-    ?assertEqual({1, true}, {Logged, contents(Path) =:= Before}),
+    Lines = <<Path/binary, ".lines">>,
+    ok = logger:add_handler(?MODULE, holt_ct_log, #{config => {file, Lines}}),
+    ok = sys:resume(Writer),
+    stop(),
+    ok = logger:remove_handler(?MODULE),
+    ?assertMatch([_], holt_ct_log:lines_in(Lines, "may have used the file")),
+    ?assert(contents(Path) =:= Before),
     port_close(Shell).
 
 write_that_loses_its_log_is_not_acknowledged(Config) ->
