@@ -229,9 +229,10 @@ cast_in_full_connection() ->
 is_courier(Pid) ->
     process_info(Pid, initial_call) =:= {initial_call, {holt_outbox, courier, 3}}.
 
+%% A courier is in holt_wait before its first attempt too, which leaves an entry in its dictionary.
 is_waiting_courier(Pid) ->
-    case is_courier(Pid) andalso process_info(Pid, current_function) of
-        {current_function, {holt_wait, _, _}} -> true;
+    case is_courier(Pid) andalso process_info(Pid, [current_function, dictionary]) of
+        [{_, {holt_wait, _, _}}, {_, Dictionary}] -> lists:keymember(holt_send, 1, Dictionary);
         _ -> false
     end.
 
