@@ -99,8 +99,11 @@ old_call_only_node_waits_for_the_new_hosts(_Config) ->
     ?assertEqual(Old, call(Caller, holt_singleton, call, [job, node])),
     start(New, leased, Front),
     stop(Old),
-    ok = call(Caller, holt_singleton, cast, [job, note]),
-    ?assertEqual(New, call(Caller, holt_singleton, call, [job, node, 3000])),
+    CastAndCall = fun() ->
+        ok = holt_singleton:cast(job, note),
+        holt_singleton:call(job, node, 3000)
+    end,
+    ?assertEqual(New, call(Caller, CastAndCall)),
     ?assertEqual({note, New}, lists:last(events(Front))).
 
 new_nodes_stay_ready(_Config) ->
