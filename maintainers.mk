@@ -365,6 +365,7 @@ stalls:
 
 ## check         Run all static checks: gcc and clang warnings, Dialyzer, xref, EDoc, tidy, lint
 ##                 SKIP=extended leaves out clang and EDoc, and lints only what is unreleased
+##                 OTP=28 uses that release's Dialyzer, which is faster (needs micromamba)
 .PHONY: check
 check:
 	@tools/require check
@@ -419,9 +420,13 @@ $(NATIVE)/clang/%.o: %.c Makefile maintainers.mk
 CHECK_ERL_FLAGS := +sbwt none +sbwtdcpu none +sbwtdio none +hms 100000 +MMmcs 30 \
                    +MHsmbcs 32768 +MHlmbcs 65536 +MHsbct 65536
 
+# Nothing runs this build, so it skips the optimizer. The tests' builds report its warnings.
 .PHONY: check-beam
 check-beam: native
-	$(Q)$(CLEAN_ENV) ERL_FLAGS='$(CHECK_ERL_FLAGS)' $(REBAR3) as check do compile, xref, dialyzer
+	$(Q)$(CLEAN_ENV) ERL_COMPILER_OPTIONS=no_ssa_opt ERL_FLAGS='$(CHECK_ERL_FLAGS)' \
+	  $(REBAR3) as check do compile, xref
+	$(Q)ERL_FLAGS='$(CHECK_ERL_FLAGS)' $(if $(OTP),tools/toolchain $(OTP)) \
+	  tools/dialyzer _build/check/lib/holt/ebin
 	@if [ -n "$(and $(ELIXIRC),$(ELIXIR_SRC))" ]; then \
 	  rm -rf _build/check/elixir && mkdir -p _build/check/elixir && \
 	  elixirc --warnings-as-errors -pa _build/check/lib/holt/ebin \
