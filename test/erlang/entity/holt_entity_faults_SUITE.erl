@@ -42,8 +42,9 @@ all() ->
     end.
 
 scenarios() ->
-    [stale_copy_checks_its_token_after_a_heal, map_survives_a_kill_and_a_deploy] ++
+    [map_survives_a_kill_and_a_deploy] ++
         holt_ct:extended([
+            stale_copy_checks_its_token_after_a_heal,
             netsplit_loses_changes_without_the_token_check,
             late_joiner_does_not_take_its_empty_map_for_the_state,
             minority_runs_no_entities_with_a_quorum,
