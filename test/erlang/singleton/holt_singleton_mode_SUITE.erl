@@ -37,12 +37,12 @@ lease_is_added_and_removed(_Config) ->
 
 node_yields_to_the_earlier_release(_Config) ->
     #{nodes := [Front, New]} = Cluster = cluster(2),
-    Old = holt_test:add_node(Cluster, #{args => holt_ct_release:args(holt_ct_release:previous())}),
+    Old = holt_test:add_node(Cluster, #{args => holt_ct_release:args("0.8.0")}),
     start(Old, plain, Front),
     replace(Old, New, leased, Front),
     ?assertEqual([{start, Old}, {stop, Old}, {start, New}], events(Front)),
 
-    %% In a rollback, the earlier release starts its copy without asking.
+    %% In a rollback, a release before 0.9.0 starts its copy without asking.
     start(Old, plain, Front),
     await_equal([Old], fun() -> running(Front) end),
     ?assertEqual(Old, call(New, holt_singleton, call, [job, node])),
