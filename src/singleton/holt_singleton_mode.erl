@@ -246,9 +246,9 @@ rivals(#data{config = Config, rivals = Known}) ->
 %% Returns the nodes that claim the other mode, and those that have not answered.
 -spec ask([node()], config()) -> {rivals(), Unanswered :: [node()]}.
 ask(Nodes, #{mode := Table, other_name := Other}) ->
-    {Rows, Unanswered} = holt_elsewhere:survey(Nodes, ets, lookup, [Table, claim]),
+    {Rows, Unanswered} = holt_singleton_survey:ask(Nodes, ets, lookup, [Table, claim]),
     Earlier = Nodes -- (Unanswered ++ [Node || {Node, _} <- Rows]),
-    {Versions, Late} = holt_elsewhere:survey(Earlier, holt_nif, version, [Other]),
+    {Versions, Late} = holt_singleton_survey:ask(Earlier, holt_nif, version, [Other]),
     Claims = [{Node, Claim} || {Node, [{claim, Name, Claim}]} <- Rows, Name =:= Other],
     Hosts = [
         {Node, {active, {0, Node}}}
