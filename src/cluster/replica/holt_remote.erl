@@ -16,7 +16,7 @@
 
 %% Asking
 -export([call/4, call_member/4, relay/4, process_name/1, wake/1, is_linked/1, vouchers/2]).
--export([server_call/3, rpc/5, multicall/5, multicall/2, call_and_exit/3, rpc_and_exit/5]).
+-export([is_reached/2, server_call/3, rpc/5, multicall/5, multicall/2, call_and_exit/3, rpc_and_exit/5]).
 %% Answering
 -export([serve/2, pass_on/3, reply/2, aside/2, with_version/2]).
 
@@ -81,6 +81,15 @@ relay(Name, {_, Node} = Member, Request, TimeoutMs) ->
 is_linked(Node) ->
     Node =:= node() orelse
         lists:member(Node, nodes(connected)) andalso holt_heartbeat:state(Node) =/= silent.
+
+%% @doc Returns whether a node is linked, or a linked member relays its changes to an instance.
+-spec is_reached(Name :: atom(), node()) -> boolean().
+is_reached(Name, Node) ->
+    IsRelayed = fun
+        (#{member := {_, At}, voucher := {_, Relay}}) when At =:= Node -> is_linked(Relay);
+        (_Other) -> false
+    end,
+    is_linked(Node) orelse lists:any(IsRelayed, holt_view:all(Name)).
 
 %% @doc Calls a registered process like `gen_server:call/3', but exits with `{nodedown, Node}' as
 %% soon as its node is silent. The request is sent by another process, because a full connection

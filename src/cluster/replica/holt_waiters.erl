@@ -34,6 +34,8 @@
     | greeted
     %% No name of this process is visible, and none of its node if that is unreachable.
     | {released, pid()}
+    %% No name of this node is visible, or the node is reached, maybe through a relay.
+    | {probed, node()}
     %% A member's admission with this ticket is over.  `reported': or the member cannot report.
     | {admitted | reported, holt_nif:actor(), Ticket :: pos_integer()}
     %% A supervisor has settled in this round; a map has caught up (see holt_settling).
@@ -116,6 +118,8 @@ is_condition({kind, Condition}) ->
     is_atom(Condition);
 is_condition({released, Pid}) ->
     is_pid(Pid);
+is_condition({probed, Node}) ->
+    is_atom(Node);
 is_condition(Condition) ->
     Condition =:= restored orelse Condition =:= greeted.
 
@@ -124,7 +128,7 @@ is_condition(Condition) ->
 is_released(Name, Pid) ->
     Count = holt_nif:count_node(Name, node(Pid)),
     not is_integer(Count) orelse Count =:= 0 orelse
-        (holt_remote:is_linked(node(Pid)) andalso holt_nif:keys(Name, Pid) =:= []).
+        (holt_nif:keys(Name, Pid) =:= [] andalso holt_remote:is_reached(Name, node(Pid))).
 
 -spec is_uint64(term()) -> boolean().
 is_uint64(Number) ->
@@ -236,6 +240,8 @@ is_met(greeted, _Now, #{name := Name}) ->
     nodes(connected) =:= [] orelse holt_nif:members(Name) =/= [{Name, node()}];
 is_met({released, Pid}, _Now, #{name := Name}) ->
     is_released(Name, Pid);
+is_met({probed, Node}, _Now, #{name := Name}) ->
+    holt_nif:count_node(Name, Node) =:= 0 orelse holt_remote:is_reached(Name, Node);
 is_met({admitted, Actor, Ticket}, _Now, #{name := Name}) ->
     not lists:member(holt_nif:admission(Name, Actor), [{Ticket, true}, {Ticket, false}]);
 is_met({reported, Actor, Ticket}, _Now, #{name := Name}) ->

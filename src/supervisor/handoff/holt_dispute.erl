@@ -36,6 +36,7 @@
 -define(ASK_MS, 2000).
 -define(SETTLED_MS, 100).
 -define(RECORD_MS, 250).
+-define(PROBED_MS, 5000).
 
 %% @doc Returns the record of the copy that requests are to reach.
 %%
@@ -367,7 +368,7 @@ is_recorded(Name, Id, Pid) ->
 %% supervisor.
 -spec await_stale(dispute() | none) -> boolean().
 await_stale({{Registry, Key, Holder} = Refusal, _How}) when node(Holder) =/= node() ->
-    case is_gone(ask(Refusal), node(Holder)) of
+    case is_gone(ask(Refusal), Registry, node(Holder)) of
         true ->
             ok = holt_causal:await_release(Holder),
             holt_nif:whereis(Registry, Key) =/= Holder;
@@ -377,11 +378,16 @@ await_stale({{Registry, Key, Holder} = Refusal, _How}) when node(Holder) =/= nod
 await_stale(_Dispute) ->
     false.
 
-%% A node that is only slow to answer keeps its names.
--spec is_gone(description() | unreachable, node()) -> boolean().
-is_gone(dead, _Node) -> true;
-is_gone(unreachable, Node) -> not holt_remote:is_linked(Node);
-is_gone(_Alive, _Node) -> false.
+%% A node that is only slow to answer keeps its names.  So does one behind a daemon, which passes no
+%% question on.  Until the registry has probed a node that it has lost, either may be the case.
+-spec is_gone(description() | unreachable, Registry :: atom(), node()) -> boolean().
+is_gone(dead, _Registry, _Node) ->
+    true;
+is_gone(unreachable, Registry, Node) ->
+    _ = holt_replica:wait(Registry, {probed, Node}, ?PROBED_MS),
+    not holt_remote:is_reached(Registry, Node);
+is_gone(_Alive, _Registry, _Node) ->
+    false.
 
 %% An old daemon does not know the question.
 -spec ask({atom(), term(), pid()}) -> description() | unreachable.
