@@ -93,11 +93,11 @@ set_overdue(Count, #{name := Type}) ->
     holt_entity_metrics:set(Type, entity_alarms_overdue, Count).
 
 %% The time of the last change also covers a member that has restarted between two polls.  The
-%% hosts of tasks in other clusters count as members, since their rows wait for them to go.
+%% poller's duty counts as a part of the members, since the rows that it leaves alone wait for that.
 -spec view(config()) -> holt_alarm_memory:view().
 view(#{name := Type} = Config) ->
     Nodes = holt_entity_names:member_nodes(Type),
-    Members = {holt_news:changed_ms(Type), Nodes, holt_task_hosts:strangers(Type)},
+    Members = {holt_news:changed_ms(Type), Nodes, holt_task_hosts:duty(Type)},
     #{
         now => os:system_time(millisecond),
         members => erlang:phash2(Members, 1 bsl 32),

@@ -6,7 +6,7 @@
 %% Every `poll_ms' each node gets the due alarms from its {@link holt_poller}, and wakes the ids
 %% that hash to it, unless another cluster has the {@link holt_entity_lease}.  An alarm stays in the
 %% store until its handler's result is saved, so a failed one is found again.  A row whose task runs
-%% in another cluster is left alone ({@link holt_task_marks}).
+%% in another cluster is left to that cluster ({@link holt_task_marks}).
 %%
 %% `all' begins with the oldest alarm.  `recent' takes only those that have become due since its
 %% last poll, so a backlog or failing alarms do not delay a new one.  `undated' finds the rows that
@@ -156,19 +156,13 @@ sweep(After, #{result := {ok, Found}}, #sweep{config = Config, now = Now} = Swee
             true -> lists:last(Rows);
             false -> {Now + 1, <<>>}
         end,
-    Own = own(Rows, Sweep),
-    ok = look_for_strangers(Own, Config),
-    Ready = holt_alarm_table:found(Config, {After, Last}, Own),
+    Ready = holt_alarm_table:found(Config, {After, Last}, own(Rows, Sweep)),
     case wake_all(if_allowed(Ready, Config), Sweep) of
         {ok, Next} when IsFull -> go_on(After =:= holt_alarm_memory:start(), Last, Next);
         _FinishedOrLate -> ok
     end;
 sweep(_After, #{result := {error, Why}}, _Sweep) ->
     {error, Why}.
-
--spec look_for_strangers(Own :: [row()], config()) -> ok.
-look_for_strangers([], _Config) -> ok;
-look_for_strangers(_Own, Config) -> holt_task_hosts:look(Config).
 
 -spec go_on(WasFirstPage :: boolean(), Last :: row(), #sweep{}) -> ok | {error, term()}.
 go_on(true, Last, #sweep{config = Config} = Sweep) ->
@@ -183,11 +177,11 @@ go_on(false, Last, #sweep{config = #{store := Store}} = Sweep) ->
 -spec if_allowed([row()], config()) -> [row()].
 if_allowed([], _Config) ->
     [];
-if_allowed(Rows, #{store := Store} = Config) ->
+if_allowed(Rows, #{store := Store}) ->
     case {holt_entity_overlap:has_begun(), holt_store_status:status(Store)} of
         {true, _} -> [];
         {_, {error, _}} -> [];
-        _PassedOrUnchecked -> [Row || holt_entity_lease:may_wake(Config), Row <- Rows]
+        _PassedOrUnchecked -> Rows
     end.
 
 -spec scan(After :: holt_store:key(), PauseMs :: pos_integer(), #sweep{}) -> ok.
@@ -210,12 +204,19 @@ scan(After, PauseMs, #sweep{config = #{store := Store, poll_ms := Ms}, now = Now
     end.
 
 -spec own([row()], #sweep{}) -> [row()].
-own(Rows, #sweep{config = #{supervisor := Sup} = Config}) ->
+own(Rows, #sweep{config = Config}) ->
     Alarms = [Row || {_Due, Key} = Row <- Rows, not holt_entity_key:is_of_sandbox(Key)],
+    case Alarms =/= [] andalso holt_task_hosts:look(holt_entity_lease:may_wake(Config), Config) of
+        false -> [];
+        {only, []} -> [];
+        _Duty -> in_line(Alarms, Config)
+    end.
+
+-spec in_line([row()], config()) -> [row()].
+in_line(Rows, #{supervisor := Sup}) ->
     [
         {Due, Key}
-     || Alarms =/= [] andalso holt_entity_lease:may_wake(Config),
-        {Due, Key} <- Alarms,
+     || {Due, Key} <- Rows,
         {ok, Id} <- [holt_entity_key:decode(Key)],
         holt_distribution:in_line(Sup, Id, []) =:= {ok, {Sup, node()}}
     ].
@@ -267,10 +268,10 @@ without_slow(#sweep{config = #{store := Store}} = Sweep) ->
 %% A row that is left alone is looked at less and less often, and at once when a mark has ended.
 -spec wake(config(), row(), wake | tend) -> ok.
 wake(Config, {_Due, Key} = Row, How) ->
-    case holt_task_hosts:is_elsewhere(Config, Key) of
-        false ->
-            wake_entity(Config, Row, How);
+    case holt_task_hosts:wakes(Config, Key) of
         true ->
+            wake_entity(Config, Row, How);
+        false ->
             none = holt_alarm_table:answered(Config, Row, {ok, {later, infinity}}),
             ok;
         unknown ->

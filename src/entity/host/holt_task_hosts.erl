@@ -9,7 +9,7 @@
 %% For holt_entity_lease
 -export([is_news/1, new/0, add/2, due/1, renew/1]).
 %% For the poller
--export([look/1, strangers/1, is_elsewhere/2]).
+-export([look/2, duty/1, wakes/2]).
 
 -export_type([renewals/0]).
 
@@ -20,6 +20,7 @@
 
 -type config() :: holt_entity_config:config().
 -type host() :: holt_entity_tasks:host().
+-type duty() :: holt_task_marks:duty().
 
 -record(renewals, {
     %% A type stays while it runs tasks, and for one renewal after it has announced one.
@@ -97,44 +98,60 @@ start_statements(Marks, Store) ->
     _ = spawn(holt_entity_store, use, [Store, mark_hosts, [First]]),
     start_statements(Others, Store).
 
-%% @doc Notes which nodes outside this cluster run a type's tasks, after a poll that has rows.
--spec look(config()) -> ok.
-look(#{features := #{marked_hosts := _}, name := Type, store := Store} = Config) ->
+%% @doc Notes and returns which rows this node wakes, after a poll that has found some.
+-spec look(HasLease :: boolean(), config()) -> duty().
+look(HasLease, #{name := Type} = Config) ->
+    Marked = marked(Config),
+    Duty = duty(HasLease, Marked, Config),
+    ok = holt_node_facts:put({?MODULE, Type}, {Duty, Marked}),
+    Duty.
+
+-spec marked(config()) -> [host()].
+marked(#{features := #{marked_hosts := _}, name := Type, store := Store}) ->
     case holt_entity_store:use(Store, marked_hosts, [holt_task_marks:valid_ms()]) of
-        {ok, Marked} -> holt_node_facts:put({?MODULE, Type}, unknown(Marked, Config));
-        {error, _AsBefore} -> ok
+        {ok, Marked} -> Marked;
+        {error, _AsBefore} -> element(2, last_look(Type))
     end;
-look(_WithoutMarks) ->
-    ok.
+marked(_WithoutMarks) ->
+    [].
 
--spec unknown(Marked :: [host()], config()) -> [host()].
-unknown([], _Config) ->
-    [];
-unknown(Marked, #{supervisor := Sup}) ->
-    Members = [Actor || #{actor := Actor} <- holt_view:all(Sup)],
-    holt_task_marks:strangers(Marked, Members ++ holt_entity_signers:departed(Sup)).
+-spec duty(HasLease :: boolean(), Marked :: [host()], config()) -> duty().
+duty(HasLease, [], _Config) ->
+    holt_task_marks:duty(HasLease, [], [], []);
+duty(HasLease, Marked, #{supervisor := Sup}) ->
+    Actors = holt_view:all(Sup),
+    Present = [Actor || #{actor := Actor, sight := Sight} <- Actors, Sight =/= absent],
+    Known = [Actor || #{actor := Actor} <- Actors] ++ holt_entity_signers:departed(Sup),
+    holt_task_marks:duty(HasLease, Marked, Present, Known).
 
-%% @doc Returns what the last {@link look/1} has found.
--spec strangers(Type :: module()) -> [host()].
-strangers(Type) ->
+%% @doc Returns the result of the last {@link look/2}.
+-spec duty(Type :: module()) -> duty().
+duty(Type) ->
+    element(1, last_look(Type)).
+
+-spec last_look(Type :: module()) -> {duty(), Marked :: [host()]}.
+last_look(Type) ->
     case holt_node_facts:get({?MODULE, Type}) of
-        none -> [];
-        Hosts -> Hosts
+        none -> {{all_but, []}, []};
+        Look -> Look
     end.
 
-%% @doc Returns whether a row is to be left to such a node.  It is read only if there is one.
--spec is_elsewhere(config(), holt_store:key()) -> boolean() | unknown.
-is_elsewhere(#{name := Type, store := Store}, Key) ->
-    Strangers = strangers(Type),
-    case Strangers =/= [] andalso holt_poller:read(Store, {peek, Key}) of
-        false -> false;
-        {ok, none} -> false;
-        {ok, Data} -> has_task_on(Strangers, holt_entity_row:decode(Data));
-        {error, _Reason} -> unknown
+%% @doc Returns whether this node is to wake a due row, which is read only if a mark may matter.
+-spec wakes(config(), holt_store:key()) -> boolean() | unknown.
+wakes(#{name := Type, store := Store}, Key) ->
+    case duty(Type) of
+        {Which, []} -> Which =:= all_but;
+        Duty -> judge(holt_poller:read(Store, {peek, Key}), Duty)
     end.
 
--spec has_task_on([host()], {ok, holt_entity_row:row()} | {error, term()}) -> boolean().
-has_task_on(Strangers, {ok, Row}) ->
-    holt_task_marks:is_elsewhere(Row, Strangers, os:system_time(millisecond));
-has_task_on(_Strangers, {error, _ForTheWakeToReport}) ->
-    false.
+%% The holder of the lease also wakes a row that it cannot decode, which reports that.
+-spec judge({ok, binary() | none} | {error, term()}, duty()) -> boolean() | unknown.
+judge({ok, none}, {Which, _Hosts}) ->
+    Which =:= all_but;
+judge({ok, Data}, {Which, _Hosts} = Duty) ->
+    case holt_entity_row:decode(Data) of
+        {ok, Row} -> holt_task_marks:wakes(Duty, Row, os:system_time(millisecond));
+        {error, _Reason} -> Which =:= all_but
+    end;
+judge({error, _Reason}, _Duty) ->
+    unknown.

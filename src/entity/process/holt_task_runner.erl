@@ -35,7 +35,9 @@
     source :: term()
 }).
 
--type runners() :: #{Number :: pos_integer() => {pid(), Monitor :: reference(), Name :: term()}}.
+-type runners() :: #{
+    Number :: pos_integer() => {pid(), Monitor :: reference(), Name :: term(), Source :: term()}
+}.
 -type report() :: holt_entity_tasks:report().
 
 %%--------------------------------------------------------------------
@@ -49,7 +51,7 @@ when
     Config :: holt_entity_config:config().
 order(Number, {dismiss, Why}, _Config, _Id, Runners) ->
     case maps:take(Number, Runners) of
-        {{Pid, Monitor, _Name}, Others} ->
+        {{Pid, Monitor, _Name, _Source}, Others} ->
             true = demonitor(Monitor),
             ok = dismiss(Pid, Why),
             Others;
@@ -73,7 +75,7 @@ order(Number, {Step, Name, Task, Source}, #{name := Type} = Config, Id, Runners)
     ok = holt_task_setup:note_entity(Config),
     {Pid, Monitor} = spawn_opt(?MODULE, init, [Step, Runner], Options),
     ok = holt_sandbox_work:note(Id, {task, {Pid, {Type, Id}, os:system_time(millisecond)}}),
-    Runners#{Number => {Pid, Monitor, Name}}.
+    Runners#{Number => {Pid, Monitor, Name, Source}}.
 
 %% A worker is gone before its replacement starts, on this node or on the next.
 -spec dismiss(pid(), done | cancelled | interrupted) -> ok.
@@ -92,8 +94,10 @@ dismiss(Pid, Why) ->
     [holt_entity_machine:event()].
 exited(Number, Reason, Config, Runners) ->
     case Runners of
-        #{Number := {_, _, Name}} -> [{task, {Name, Number}, failure({crashed, Reason}, Config)}];
-        #{} -> []
+        #{Number := {_, _, Name, Source}} ->
+            [{task, {Name, Number}, holt_task_setup:failure({crashed, Reason}, Source, Config)}];
+        #{} ->
+            []
     end.
 
 %%--------------------------------------------------------------------
@@ -110,8 +114,10 @@ init(Step, #runner{entity = Entity} = Runner) ->
     end.
 
 -spec prepare(#runner{}) -> ok.
-prepare(#runner{config = Config, task = #{call := Call}} = Runner) ->
+prepare(#runner{config = Config, task = #{call := Call} = Task, source = Source} = Runner) ->
+    IsSpent = holt_entity_tasks:is_spent(Task, holt_task_setup:excused(Source)),
     case {holt_task_setup:find_function(binary_to_term(Call)), Config} of
+        {ok, _} when IsSpent -> await_stop(Runner);
         {ok, #{concurrency := infinity}} -> offer(Runner);
         {ok, _} -> await_place(holt_entity_places:for_tasks(Config), Runner);
         {Undefined, _} -> report(Undefined, 0, Runner)
@@ -136,19 +142,21 @@ await_place(#{poll_ms := PollMs} = Places, #runner{source = Source, task = Task}
             ok
     end.
 
-%% On a node that is stopping, the task waits for its entity's stop.  That may never come, if
-%% only one of the type's processes is restarting.
 -spec offer(#runner{}) -> ok.
 offer(#runner{config = Config} = Runner) ->
     case holt_task_setup:host(Config) of
-        none ->
-            receive
-                {dismiss, _Why} -> ok;
-                {'DOWN', _, process, _, _} -> ok
-            after ?STOP_MS -> conclude({no_place, map_get(poll_ms, Config)}, Runner)
-            end;
-        Host ->
-            report({ready, Host}, 0, Runner)
+        none -> await_stop(Runner);
+        Host -> report({ready, Host}, 0, Runner)
+    end.
+
+%% On a node that is stopping, the task waits for its entity's stop.  That may never come, if
+%% only one of the type's processes is restarting.
+-spec await_stop(#runner{}) -> ok.
+await_stop(#runner{config = #{poll_ms := PollMs}} = Runner) ->
+    receive
+        {dismiss, _Why} -> ok;
+        {'DOWN', _, process, _, _} -> ok
+    after ?STOP_MS -> conclude({no_place, PollMs}, Runner)
     end.
 
 -spec conclude(report(), #runner{}) -> ok.
@@ -182,15 +190,8 @@ run(#runner{config = #{name := Type} = Config, task = #{timeout := Timeout}} = R
     ok = emit(task_stop, #{duration => Duration}, #{result => result(End)}, Runner),
     case End of
         {dismissed, _Why} -> ok;
-        {failed, Why} -> conclude(failure(Why, Config), Runner);
+        {failed, Why} -> conclude(holt_task_setup:failure(Why, Runner#runner.source, Config), Runner);
         Returned -> conclude(Returned, Runner)
-    end.
-
--spec failure(Why :: term(), holt_entity_config:config()) -> report().
-failure(Why, Config) ->
-    case holt_node_stop:is_requested() orelse holt_task_setup:is_stopping(Config) of
-        true -> {failed_in_stop, Why};
-        false -> {failed, Why}
     end.
 
 %% Returns when the worker has exited.  After its report it only waits for its casts.

@@ -3,7 +3,7 @@
 %% @doc What {@link holt_entity_tasks} has to know of this node, its code and the other members.
 -module(holt_task_setup).
 
--export([check/3, complete/3, host/1, hosts/2, find_function/1, is_stopping/1]).
+-export([check/3, complete/3, host/1, hosts/2, find_function/1, failure/3, excused/1]).
 %% For the end of a script
 -export([note_entity/1, end_script/0, entities/1]).
 
@@ -56,6 +56,29 @@ host(Config) ->
 is_stopping(#{name := Type}) ->
     holt_node_stop:is_stopping() orelse holt_entity_drain:has_begun(Type) orelse
         holt_node_facts:get({?MODULE, script_ends}) =:= true.
+
+%% @doc Returns the report of a failed attempt.  It is counted against this node only if the whole
+%% node stops.  A type that stops alone starts no task either, and may run here again.
+-spec failure(Why :: term(), Source :: term(), config()) -> holt_entity_tasks:report().
+failure(Why, Source, Config) ->
+    case {holt_node_stop:is_requested(), is_stopping(Config)} of
+        {true, _} ->
+            Excused = excused(Source) + 1,
+            ok = holt_node_facts:put({?MODULE, excused, Source}, Excused),
+            {failed_in_stop, Why, Excused};
+        {false, true} ->
+            {failed_in_stop, Why, 1};
+        {false, false} ->
+            {failed, Why}
+    end.
+
+%% @doc Returns how often a task has failed on this node since the node was asked to stop.
+-spec excused(Source :: term()) -> non_neg_integer().
+excused(Source) ->
+    case holt_node_facts:get({?MODULE, excused, Source}) of
+        none -> 0;
+        Count -> Count
+    end.
 
 %% @doc Lets no further task start on this node.
 -spec end_script() -> ok.

@@ -89,6 +89,26 @@ defmodule Holt.TaskNodesTest do
     assert [key, key] = runs(context)
   end
 
+  test "a node that serves on after SIGTERM runs a task at most `attempts` times", context do
+    cluster = Lab.cluster(1, children: context.children)
+    [old] = Lab.ready(cluster.nodes, [Tasks])
+    handler = [:erl_signal_server, :erl_signal_handler, []]
+    Test.call(old, :gen_event, :delete_handler, handler)
+    :ok = Test.call(old, :gen_event, :sync_notify, [:erl_signal_server, :sigterm])
+    task = &{:task, :job, {Tasks, :depend, [context.journal, :missing]}, attempts: &1}
+    for attempts <- [1, 3], do: :ok = call(old, attempts, {:set, task.(attempts)})
+
+    # Each task has a runner that waits for the stop, or they go on running.
+    Lab.await(fn -> Test.call(old, Tasks, :left_to_next, []) == 2 or length(runs(context)) > 4 end)
+    assert Enum.sort(Map.values(Enum.frequencies(runs(context)))) == [1, 3]
+    Test.call(old, :gen_event, :add_handler, handler)
+    :ok = Test.shutdown(old)
+
+    [new] = Lab.ready([Test.add_node(cluster)], [Tasks])
+    for id <- [1, 3], do: assert(outcome(new, id) == {:error, {:crashed, :noproc}})
+    assert Enum.sort(Map.values(Enum.frequencies(runs(context)))) == [2, 6]
+  end
+
   @tag :extended
   test "a stop that cannot write uses no attempt", context do
     {old, new} = task_on_first_of_two(context.children, context)
@@ -189,7 +209,7 @@ defmodule Holt.TaskNodesTest do
     config = Test.call(idle, :holt_entity_config, :find, [Tasks])
     assert Test.call(idle, :holt_entity_lease, :may_wake, [config])
 
-    question = {:holt_task_marks, :is_elsewhere, 3}
+    question = {:holt_task_marks, :wakes, 3}
     {:module, _} = Test.call(idle, :code, :ensure_loaded, [:holt_task_marks])
     1 = Test.call(idle, :erlang, :trace_pattern, [question, true, [:call_count]])
     looks = fn -> elem(Test.call(idle, :erlang, :trace_info, [question, :call_count]), 1) end
@@ -198,8 +218,17 @@ defmodule Holt.TaskNodesTest do
     assert [key] = runs(context)
     assert call(busy, 1, {:set, {:task, :other, :cancel}}) == :ok
 
+    # The node keeps its mark for the first task, and wakes the second one's entity itself.
+    :ok = call(busy, 2, {:set, waiting(context)})
+    Lab.await(fn -> length(runs(context)) == 2 end)
+    entity = Test.call(busy, :holt_nif, :whereis, [Tasks, 2])
+    Test.call(busy, Process, :exit, [entity, :kill])
+    Lab.await(fn -> length(runs(context)) == 3 end)
+    assert [^key, second, second] = runs(context)
+    assert peek(idle, 2) == {:ok, [:set]}
+
     :ok = Test.kill(busy)
-    Lab.await(fn -> runs(context) == [key, key] end)
+    Lab.await(fn -> Enum.count(runs(context), &(&1 == key)) == 2 end)
     Lab.await(fn -> peek(idle, 1) == {:ok, [{:ok, :finished}, :set, :set]} end)
   end
 

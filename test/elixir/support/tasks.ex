@@ -39,6 +39,12 @@ defmodule Lab.Tasks do
     if has_gone.(), do: exit(:noproc), else: :finished
   end
 
+  @doc "Counts the tasks that this node will not start any more."
+  def left_to_next do
+    waiting = {:current_function, {:holt_task_runner, :await_stop, 1}}
+    Enum.count(Process.list(), &(Process.info(&1, :current_function) == waiting))
+  end
+
   defp note(journal), do: File.write!(journal, :holt_entity.request_id() <> "\n", [:append])
 
   @doc "For `Lab.client/3`: reads a chat, and sets and cancels a task of another, without `retry`."

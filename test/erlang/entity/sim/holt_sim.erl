@@ -415,7 +415,7 @@ focus(tasks, #{config := Config, faults := Faults} = Settings) ->
         tasks := 50,
         load_ms := LoadMs,
         faults_ms := LoadMs + one_of([100, 30000]),
-        faults := [one_of([kill, stop, passivation | [script || IsSql]]) | Faults]
+        faults := [one_of([kill, stop, linger, passivation | [script || IsSql]]) | Faults]
     };
 %% Many tasks of one entity that end together.
 focus(fan_out, Settings) ->
@@ -534,6 +534,15 @@ inject() ->
 %% One node goes at a time, and another takes its place.
 inject(Fault, Node) when Fault =:= kill; Fault =:= stop; Fault =:= script ->
     get(leaving) =:= undefined andalso leave(Fault, Node);
+%% The application serves on after its signal.
+inject(linger, Node) ->
+    case get(leaving) of
+        undefined ->
+            put(leaving, Node),
+            at(one_of([15000, 60000]), world, fun() -> leave(stop, Node) end);
+        _Other ->
+            ok
+    end;
 inject(members, _Node) ->
     put(members_changed_ms, now());
 inject(freeze, Node) ->

@@ -1,7 +1,8 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc The marks of the nodes that run tasks, in the place of holt_task_hosts, and the rules about
 %% the poller of an idle node that is connected to none of them.  It only says what it would wake;
-%% the fault `second_copy' takes rows.
+%% the fault `second_copy' takes rows.  If it has the pollers' lease, then the task's own node has to
+%% wake what it leaves alone, and nothing else.
 -module(holt_sim_marks).
 
 -export([runs/2]).
@@ -53,9 +54,11 @@ judge(Row, Copy, Node) ->
     UnixMs = holt_sim_entity:unix_ms(Copy),
     MarkedMs = fetch({marked_ms, Node}, none),
     Marked = [Node || MarkedMs =/= none, Now - MarkedMs < holt_task_marks:valid_ms()],
-    IsLeft = fun(Known) ->
-        holt_task_marks:is_elsewhere(Row, holt_task_marks:strangers(Marked, Known), UnixMs)
+    Wakes = fun(HasLease, Present, Known) ->
+        holt_task_marks:wakes(holt_task_marks:duty(HasLease, Marked, Present, Known), Row, UnixMs)
     end,
+    IsLeft = fun(Known) -> not Wakes(true, [], Known) end,
+    HostWakes = Wakes(false, [Node], [Node]),
     Tasks = maps:values(holt_sim_tasks:in_row(Row)),
     IsHost = lists:member({running, Node}, [Stage || #{stage := Stage} <- Tasks]),
     IsLate = holt_entity_schedule:next(UnixMs - ?LATE_ALARM_MS, UnixMs, #{}, Row) =/= none,
@@ -64,6 +67,9 @@ judge(Row, Copy, Node) ->
     IsLongGone = Now - fetch({gone_ms, Node}, Now) >= ?KILLED_MS,
     ?ENSURE(Marked =:= [] orelse not IsLongGone, {mark_outlasts_its_node, Node}),
     ?ENSURE(not IsLeft([Node]), {task_of_member_left_alone, Copy}),
+    ?ENSURE(HostWakes orelse not IsLeft([]), {task_woken_by_no_poller, Copy}),
+    ?ENSURE(IsHost orelse not HostWakes, {woken_without_lease, Copy}),
+    ?ENSURE(not Wakes(false, [], [Node]), {running_task_taken_without_lease, Copy}),
     case IsLeft([]) of
         true -> ?ENSURE(IsHost andalso not IsLate, {row_left_alone, Copy});
         false -> ?ENSURE(not (IsHost andalso IsLive) orelse IsLate, {running_task_taken, Copy})

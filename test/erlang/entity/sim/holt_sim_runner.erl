@@ -28,17 +28,19 @@ id_of(#{call := Call}) ->
     {?MODULE, work, [Id]} = binary_to_term(Call),
     Id.
 
-order(Copy, Number, {prepare, Name, _Task, _Source}) ->
+order(Copy, Number, {prepare, Name, Task, Source}) ->
     put({has_had_task, Copy}, true),
     IsEarly = holt_sim:now() < holt_sim:setting(faults_ms),
+    IsSpent = holt_entity_tasks:is_spent(Task, excused(node_of(Copy), Source)),
     Report =
         case {host(Copy), IsEarly andalso chance(20)} of
             {none, _} -> {no_place, 2000};
+            _ when IsSpent -> {no_place, 2000};
             {_, true} -> one_of([{no_place, 2000}, {undefined_function, {?MODULE, work, 1}}]);
             {Host, false} -> {ready, Host}
         end,
     report(one_of([0, 0, 300, 5000]), Copy, {task, {Name, Number}, Report});
-order(Copy, Number, {run, Name, _Task, _Source}) ->
+order(Copy, Number, {run, Name, _Task, Source}) ->
     Ms = one_of(holt_sim:setting(task_ms)),
     holt_sim_marks:runs(Copy, Ms),
     holt_sim:note_work(Ms),
@@ -51,12 +53,34 @@ order(Copy, Number, {run, Name, _Task, _Source}) ->
     IsMet andalso at(Ms + 1, world, fun holt_sim_client:act/0),
     Result = {returned, term_to_binary({ok, holt_sim:id()})},
     at(Ms, node_of(Copy), fun() ->
-        Failed = hd([failed_in_stop || get(leaving) =:= node_of(Copy)] ++ [failed]),
-        Report = one_of([Result, Result, {Failed, {crashed, holt_sim:id()}}]),
+        Report =
+            case chance(failure_rate(node_of(Copy))) of
+                true -> failure({crashed, holt_sim:id()}, node_of(Copy), Source);
+                false -> Result
+            end,
         report(0, Copy, {task, {Name, Number}, Report})
     end);
 order(_Copy, _Number, {dismiss, _Why}) ->
     ok.
+
+failure_rate(Node) ->
+    case get(leaving) of
+        Node -> 80;
+        _ -> 33
+    end.
+
+failure(Why, Node, Source) ->
+    case get(leaving) of
+        Node ->
+            Excused = excused(Node, Source) + 1,
+            put({excused, Node, Source}, Excused),
+            {failed_in_stop, Why, Excused};
+        _ ->
+            {failed, Why}
+    end.
+
+excused(Node, Source) ->
+    holt_sim:fetch({excused, Node, Source}, 0).
 
 report(Ms, Copy, Event) ->
     Post = fun() -> holt_sim_entity:post(Copy, Event) end,

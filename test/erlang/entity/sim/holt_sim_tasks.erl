@@ -69,12 +69,30 @@ outcome(_Stage) -> none.
 
 fails(Copy, Id, Why) ->
     Failures = (known(Copy, Id))#known.failures + 1,
-    {task, _, _, [{attempts, Attempts}]} = holt_sim_runner:action({any, Id}),
+    Attempts = attempts(Id),
     Ms = map_get(poll_ms, holt_sim:setting(config)) bsl (Failures - 1),
     case Failures of
         Attempts -> put({task, Copy, Id}, #known{failures = Failures, outcome = {error, Why}});
         _ -> put({task, Copy, Id}, #known{failures = Failures, not_before = unix_ms(Copy) + Ms})
     end.
+
+%% Such a failure uses no attempt.  But it counts towards the runs on its node, and their pauses.
+fails_in_stop(Copy, Id) ->
+    #known{failures = Failures} = Known = known(Copy, Id),
+    erase({has_run, Copy, {Id, Failures}}),
+    update({failures_in_stop, node_of(Copy), Id}, 0, fun(Count) -> Count + 1 end),
+    Ms = map_get(poll_ms, holt_sim:setting(config)) bsl (failed_runs(Copy, Id) - 1),
+    case failed_runs(Copy, Id) < attempts(Id) of
+        true -> put({task, Copy, Id}, Known#known{not_before = unix_ms(Copy) + Ms});
+        false -> ok
+    end.
+
+failed_runs(Copy, Id) ->
+    (known(Copy, Id))#known.failures + fetch({failures_in_stop, node_of(Copy), Id}, 0).
+
+attempts(Id) ->
+    {task, _, _, [{attempts, Attempts}]} = holt_sim_runner:action({any, Id}),
+    Attempts.
 
 event({task, {_Name, Number}, Report}, Copy) ->
     case {runners(Copy), Report} of
@@ -82,8 +100,8 @@ event({task, {_Name, Number}, Report}, Copy) ->
             put({is_ready, Copy, Number}, true);
         {#{Number := {run, Id}}, {failed, Why}} ->
             fails(Copy, Id, Why);
-        {#{Number := {run, Id}}, {failed_in_stop, _Why}} ->
-            erase({has_run, Copy, {Id, (known(Copy, Id))#known.failures}});
+        {#{Number := {run, Id}}, {failed_in_stop, _Why, _Excused}} ->
+            fails_in_stop(Copy, Id);
         {#{Number := {run, Id}}, {returned, Outcome}} ->
             put({is_undelivered, Copy, Id}, true),
             put({task, Copy, Id}, (known(Copy, Id))#known{outcome = binary_to_term(Outcome)});
@@ -184,6 +202,7 @@ begins(run, Runner, Id, Copy) ->
     Attempt = {Id, (known(Copy, Id))#known.failures},
     ?ENSURE(get({is_stored, Copy, Attempt}) =:= true, {attempt_before_save, Id}),
     ?ENSURE(put({has_run, Copy, Attempt}, true) =:= undefined, {attempt_runs_twice, Id}),
+    ?ENSURE(failed_runs(Copy, Id) < attempts(Id), {task_repeats_in_stop, Id}),
     ?ENSURE(Places =:= infinity orelse Runner =:= {prepare, Id}, {task_without_place, Id}),
     ?ENSURE(Id < fetch({parting_since, Copy}, never), {task_starts_in_stop, Id}),
     update({announced, Copy}, [], fun(Ids) -> Ids -- [Id] end).
