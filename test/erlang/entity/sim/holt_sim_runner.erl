@@ -48,6 +48,10 @@ order(Copy, Number, {run, Name, _Task, Source}) ->
         true -> at(Ms div 2, node_of(Copy), fun() -> holt_sim:inject(kill, node_of(Copy)) end);
         false -> ok
     end,
+    case holt_sim:has_fault(linger) andalso chance(30) of
+        true -> holt_sim:inject(linger, node_of(Copy));
+        false -> ok
+    end,
     %% A request meets the outcomes that end together with this one.
     IsMet = holt_sim:now() + Ms < holt_sim:setting(load_ms) andalso chance(5),
     IsMet andalso at(Ms + 1, world, fun holt_sim_client:act/0),
