@@ -29,7 +29,7 @@ defmodule Holt.DeliveryPropertyTest do
     for key <- @targets, do: Test.call(front, Senders, :start, [key, ledger])
 
     first = String.to_integer(System.get_env("SEED", "1"))
-    count = String.to_integer(System.get_env("SCENARIOS", :holt_ct.extended("2", "1")))
+    count = String.to_integer(System.get_env("SCENARIOS", "2"))
     Enum.reduce(first..(first + count - 1), world, &play/2)
   end
 

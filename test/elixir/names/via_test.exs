@@ -28,6 +28,19 @@ defmodule Holt.ViaTest do
     await_handled(context, :room, Enum.to_list(1..50) ++ [:last])
   end
 
+  test "a cast after a move stays behind the queued ones", %{a: a} = context do
+    finish = hold_move(context, :room)
+    book = Lab.book(a)
+    arguments = [via(:room), 1..3, 4..6, book]
+    sender = Test.call(a, :erlang, :spawn, [ByVia, :send_behind_queue, arguments])
+    Lab.await(fn -> {:held, sender} in Lab.notes(book) end)
+
+    successor = finish.()
+    Lab.await(fn -> Test.call(a, GenServer, :whereis, [via(:room)]) == successor end)
+    Test.call(a, :erlang, :send, [sender, :go])
+    await_handled(context, :room, Enum.to_list(1..6))
+  end
+
   test "a node without the supervisor waits for a move", %{a: a} = context do
     finish = hold_move(context, :room)
     :ok = Test.call(a, Supervisor, :terminate_child, [:holt_test_app, Lab.Unique])

@@ -44,6 +44,24 @@ defmodule Lab.ByVia do
   def send_and_call(via, numbers),
     do: send_all(via, numbers) && :holt.call(via, {:add, :last}, 60_000)
 
+  @doc """
+  Sends `queued` to a name that is missing, holds, and then sends `later`.
+
+  The first numbers stay in the queue until the caller exits, which resumes their courier.
+  """
+  def send_behind_queue(via, queued, later, book) do
+    send_all(via, queued)
+    Lab.await(fn -> couriers() != [] end)
+    Enum.each(couriers(), &:erlang.suspend_process/1)
+    Lab.Delivery.hold(book)
+    send_all(via, later)
+  end
+
+  defp couriers do
+    courier = {:initial_call, {:holt_outbox, :courier, 3}}
+    Enum.filter(Process.list(), &(Process.info(&1, :initial_call) == courier))
+  end
+
   @doc "For `Lab.client/3`: a call for one operation in four, and otherwise a cast."
   def add(key, op) when rem(op, 4) == 0, do: :holt.call(via(key), {:add, op}, 60_000)
   def add(key, op), do: :holt.cast(via(key), {:add, op})
