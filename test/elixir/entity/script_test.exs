@@ -45,6 +45,7 @@ defmodule Holt.ScriptTest do
     assert output =~ "gave up delivering 3 casts to 1 entities"
   end
 
+  @tag :extended
   test "a script's tasks finish, or keep their attempts" do
     file = Path.join(System.tmp_dir!(), "holt-script-#{System.pid()}.db")
     on_exit(fn -> Enum.each(Path.wildcard(file <> "*"), &File.rm/1) end)

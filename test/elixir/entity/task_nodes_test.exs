@@ -64,16 +64,17 @@ defmodule Holt.TaskNodesTest do
     for id <- [:called, :woken], do: assert(outcome(new, id) == {:ok, :finished})
   end
 
+  @tag :extended
   test "an idle node that is not connected takes a task only from a killed one", context do
     leaves_tasks_alone(context.children, context)
   end
 
-  @tag :extended
   test "an idle node takes a task only from a killed one, on one file", context do
     options = %{store: :holt_ct_sqlite.store(file(context)), poll_ms: 200}
     leaves_tasks_alone([:holt_entity.child_spec(Tasks, options)], context)
   end
 
+  @tag :extended
   test "a task that fails while its node stops uses no attempt", context do
     [pool, type] = context.children
     used = %{id: :used, start: {:pg, :start_link, [:used]}}
@@ -155,6 +156,7 @@ defmodule Holt.TaskNodesTest do
     assert outcome(new, 1) == {:ok, :finished}
   end
 
+  @tag :extended
   test "a join moves idle entities, and repeats no task", context do
     cluster = Lab.cluster(1, children: context.children)
     [old] = Lab.ready(cluster.nodes, [Tasks])

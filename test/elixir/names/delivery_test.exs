@@ -60,6 +60,7 @@ defmodule Holt.DeliveryTest do
     assert Enum.any?(Lab.notes(other), &match?({:trace, ^caller, :receive, {_, :changed}}, &1))
   end
 
+  @tag :extended
   test "entities that wait hold up no other cast", %{a: a, book: book} do
     start_types([a])
     casts = for id <- 1..400, do: {id, {:apply, Delivery, :hold_and_count, [book, :total]}}
@@ -87,6 +88,7 @@ defmodule Holt.DeliveryTest do
   end
 
   @tag :own_nodes
+  @tag :extended
   test "a stopping node passes on the casts that a slow entity has yet to take", context do
     %{a: a, b: b, book: book} = context
     start_types([a, b])
@@ -181,6 +183,7 @@ defmodule Holt.DeliveryTest do
     assert list(a, 1) == [:skewed]
   end
 
+  @tag :extended
   test "a busy entity forgets the deferred calls that have expired", %{a: a} do
     start_types([a])
     [] = list(a, 1)
@@ -193,6 +196,7 @@ defmodule Holt.DeliveryTest do
     assert Test.call(a, Journal, :whereis, [1]) == pid
   end
 
+  @tag :extended
   test "a call that closes a cycle exits at once", %{a: a, b: b, book: book} do
     start_types([a, b])
     for {node, id} <- [{a, 1}, {b, 2}], do: list(node, id)
@@ -213,6 +217,7 @@ defmodule Holt.DeliveryTest do
   end
 
   @tag :own_nodes
+  @tag :extended
   test "an entity calls a type that has yet to start on its node, or has stopped", context do
     %{a: a, b: b} = context
     start_types([b])
@@ -234,6 +239,7 @@ defmodule Holt.DeliveryTest do
     assert {cast.(:during), get.(:during)} == {:ok, 2}
   end
 
+  @tag :extended
   test "a stop warns of the casts that a process had no time for", %{a: a, book: book} do
     children = [{Holt.Names, name: Lab.Own, handoff_ms: 100, distribution: :local}]
     Lab.record_logs(a, book)

@@ -28,6 +28,14 @@ defmodule Holt.EntityCopyTest do
     def handle_call({:run, fun}, _from, count), do: {:reply, fun.(), count}
   end
 
+  defmodule Clock do
+    use Holt.Entity, settle_ms: 1, poll_ms: 100
+
+    def init(_id), do: {:ok, 0}
+    def handle_call(:start, _from, ticks), do: {:reply, :ok, ticks, {:alarm, 200}}
+    def handle_alarm(ticks), do: {:noreply, ticks + 1, {:alarm, 200}}
+  end
+
   setup_all do: %{db: Holt.TestDatabase.start()}
 
   setup %{db: db} do
@@ -66,6 +74,23 @@ defmodule Holt.EntityCopyTest do
     end
   end
 
+  test "an alarm wakes its entity after a copy to each database", %{db: db, sqlite: sqlite} do
+    start_supervised!({Clock, store: sqlite.("first")}, id: Clock)
+    :ok = Clock.call(1, :start)
+
+    for store <- [Drivers.start(:p1_pgsql, db.port), sqlite.("second")] do
+      assert Holt.Entity.copy_all([Clock], to: store) == {:ok, %{Clock => 1}}
+      stop_supervised!(Clock)
+      start_supervised!({Clock, store: store}, id: Clock)
+
+      # A peek activates no entity, so only the row's due time can.
+      :ok = Holt.Entity.await_ready(Clock, timeout: 60_000)
+      {:ok, ticks} = Clock.peek(1)
+      Holt.Eventually.eventually(fn -> elem(Clock.peek(1), 1) > ticks end, 30_000)
+    end
+  end
+
+  @tag :extended
   test "a type that is left out is logged, and serves on", %{sqlite: sqlite} do
     deploy(Holt.Store.Map)
     assert Order.call(1, :next) == 1
@@ -82,6 +107,7 @@ defmodule Holt.EntityCopyTest do
     refute capture_log(copy.(Order)) =~ "has left"
   end
 
+  @tag :extended
   test "a call does not wait behind its caller's casts to a moved type", %{sqlite: sqlite} do
     deploy(sqlite.("first"))
     {:ok, _} = Holt.Entity.copy_all([Cart], to: sqlite.("second"))
@@ -96,6 +122,7 @@ defmodule Holt.EntityCopyTest do
     :holt_ct.await_equal(2, fn -> Cart.call(1, {:add, 0}, timeout: :infinity) end)
   end
 
+  @tag :extended
   test "a duplicate names its entity", %{db: db, sqlite: sqlite} do
     deploy(Holt.Store.Map)
     for id <- 1..20, do: Cart.call(id, {:add, id})
@@ -110,6 +137,7 @@ defmodule Holt.EntityCopyTest do
     end
   end
 
+  @tag :extended
   test "a unique field that the target lacks is logged", %{db: db, sqlite: sqlite} do
     postgres = Drivers.start(:p1_pgsql, db.port)
     copy = fn to -> capture_log(fn -> {:ok, _} = Holt.Entity.copy_all([Cart], to: to) end) end
@@ -124,6 +152,7 @@ defmodule Holt.EntityCopyTest do
     assert copy.(sqlite.("second")) =~ "fields unique: total;"
   end
 
+  @tag :extended
   test "a key that is reserved for its first save is no row", %{db: db, sqlite: sqlite} do
     deploy(sqlite.("first"))
     %{store: store} = :holt_entity_config.find(Order)

@@ -17,6 +17,7 @@ defmodule Holt.ChildNamesTest do
     assert for({key, _} <- terms.() -- before, inspect(key) =~ "holt", do: key) == []
   end
 
+  @tag :extended
   test "replace_failing lets a start take the name of a child that cannot start" do
     start_supervised!({Holt.Registry, name: Lab.Names, members: []})
     options = [name: Lab.Dynamic, members: [], replace_failing: true, backoff: %{initial: 30_000}]
@@ -37,6 +38,7 @@ defmodule Holt.ChildNamesTest do
     assert [{_, ^new, _, _}] = children.()
   end
 
+  @tag :extended
   test "a start function that returns another child's process adds no child" do
     %{nodes: [a, b] = nodes} = cluster(2, distribution: :local)
     spec = %{id: 1, start: {Lab.Named, :start_or_share, [1]}}
@@ -60,7 +62,6 @@ defmodule Holt.ChildNamesTest do
     await_children(nodes, 0)
   end
 
-  @tag :extended
   test "a child keeps its names from new children of its supervisor while it is down" do
     options = [distribution: :local, backoff: %{initial: 1, max: 1}, quarantine_ms: :infinity]
     %{nodes: [a, b] = nodes} = cluster(2, options)
@@ -150,6 +151,7 @@ defmodule Holt.ChildNamesTest do
     assert on(a, :count_children, []).specs == 0
   end
 
+  @tag :extended
   test "a registry that starts again gives the children their names back" do
     %{nodes: [a, b] = nodes} = cluster(2, distribution: :local)
     Lab.record_logs(a, book = Lab.book(a))
@@ -174,6 +176,7 @@ defmodule Holt.ChildNamesTest do
     assert [^a | _] = Lab.logs(book, ~r/Dynamic.*without their names until.*Names/)
   end
 
+  @tag :extended
   test "each half of a netsplit drops a duplicate, and one child is left when it heals" do
     %{nodes: [a, b] = nodes} = cluster(2, distribution: :local)
     # The supervisors exchange their records, while each registry has a holder of its own.

@@ -206,6 +206,7 @@ defmodule Holt.DeploysTest do
     Lab.balanced(a)
   end
 
+  @tag :extended
   test "children whose function is gone wait, and a caller's function replaces it" do
     %{nodes: [old, new]} = Lab.cluster(2)
     book = Lab.book(new)

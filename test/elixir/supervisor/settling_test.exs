@@ -52,6 +52,7 @@ defmodule Holt.SettlingTest do
              [[:saved]]
   end
 
+  @tag :extended
   test "a process restarts if the map heals after the supervisor", %{nodes: [a, b, c] = nodes} do
     split(nodes)
     keys = keys(:late_map)
@@ -69,6 +70,7 @@ defmodule Holt.SettlingTest do
     assert for({key, pid} <- Kinds.once(nodes, keys), stale[key] == pid, do: key) == []
   end
 
+  @tag :extended
   test "a process runs on if it has missed nothing", %{nodes: [a, b, c] = nodes} do
     save(a, keys(:take))
     Netsplit.await_replicated(nodes)
@@ -87,6 +89,7 @@ defmodule Holt.SettlingTest do
     assert Kinds.once(nodes, Map.keys(pids)) == pids
   end
 
+  @tag :extended
   test "a start that outlasts the heal is repeated", %{nodes: [a, b, c] = nodes} do
     [key, other] = [{:child, :slow}, {:child, :beside_slow}]
     split(nodes)
@@ -107,6 +110,7 @@ defmodule Holt.SettlingTest do
     assert without_item(a, [key]) == []
   end
 
+  @tag :extended
   test "a copy that the majority has ended saves nothing", %{nodes: [a, b, c] = nodes} do
     cut_off = start_some_on(c, a, :ended)
     Netsplit.settle(nodes)

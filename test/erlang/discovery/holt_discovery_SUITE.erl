@@ -23,18 +23,15 @@
 -import(holt_test, [call/2, call/4]).
 
 all() ->
-    [
-        discovery_is_off_by_default,
-        faulty_source_does_not_stop_the_application,
-        absent_node_is_no_warning_at_first
-    ] ++
+    [static_list_reconnects_and_reports, booting_node_meets_its_peers_before_it_starts_children] ++
         holt_ct:extended([
+            discovery_is_off_by_default,
+            faulty_source_does_not_stop_the_application,
+            absent_node_is_no_warning_at_first,
             wrong_setting_names_itself,
             only_gossip_needs_crypto,
-            static_list_reconnects_and_reports,
             excluded_nodes_are_not_connected,
             unlisted_node_stays_connected,
-            booting_node_meets_its_peers_before_it_starts_children,
             silent_source_does_not_block_the_boot
         ]).
 

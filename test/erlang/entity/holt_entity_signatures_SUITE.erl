@@ -24,8 +24,9 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 all() ->
-    [script_is_noticed, unconnected_signer_stops_migrate_all] ++
+    [script_is_noticed] ++
         holt_ct:extended([
+            unconnected_signer_stops_migrate_all,
             rested_entities_ask_nothing_beside_a_peer,
             lost_signer_stops_migrate_all,
             load_begins_before_the_call,

@@ -23,6 +23,7 @@ all() ->
         three_nodes_do_not_mix_instances,
         three_nodes_one_stops_its_instance,
         three_nodes_one_starts_late,
+        three_nodes_booting_one_takes_no_name,
         three_nodes_two_thousand_names_each,
         three_nodes_unregister_from_afar,
         three_nodes_frozen_replica_is_unreachable,
@@ -115,14 +116,32 @@ three_nodes_see_values_change(Config) ->
     {Reg, [A | _] = Nodes} = start_everywhere(Config),
     Pid = holt_ct:call(A, fun() -> holt_ct:register(Reg, counter, 0, []) end),
     await_name(Nodes, Reg, counter, Pid),
-    holt_ct:call(A, fun() ->
+    Histories = holt_ct:call(A, fun() ->
+        Readers = [erpc:send_request(Node, ?MODULE, read_up_to, [Reg, 1000]) || Node <- Nodes],
         Add = fun() -> holt_registry:update_value(Reg, counter, fun(N) -> N + 1 end) end,
-        _ = [{N, _} = holt_ct:do(Pid, Add) || N <- lists:seq(1, 1000)],
-        ok
+        %% Within a step, the readers race with replication. Each step makes them see a new value.
+        Step = fun(Last) ->
+            _ = [{N, _} = holt_ct:do(Pid, Add) || N <- lists:seq(Last - 49, Last)],
+            Shown = fun() -> erpc:multicall(Nodes, holt_registry, lookup, [Reg, counter]) end,
+            holt_ct:await_equal([{ok, [{Pid, Last}]} || _ <- Nodes], Shown)
+        end,
+        lists:foreach(Step, lists:seq(50, 1000, 50)),
+        [erpc:receive_response(Reader, 30000) || Reader <- Readers]
     end),
-    everywhere(Nodes, fun() ->
-        holt_ct:wait_until(fun() -> holt_registry:lookup(Reg, counter) =:= [{Pid, 1000}] end)
-    end).
+    [?assertEqual(lists:usort(Values), Values) || Values <- Histories].
+
+%% Returns each value that the counter has shown on this node, in order.
+read_up_to(Reg, Last) ->
+    read_up_to(Reg, Last, []).
+
+read_up_to(_Reg, Last, [Last | _] = Seen) ->
+    lists:reverse(Seen);
+read_up_to(Reg, Last, Seen) ->
+    [{_, Value}] = holt_registry:lookup(Reg, counter),
+    case Seen of
+        [Value | _] -> read_up_to(Reg, Last, Seen);
+        _ -> read_up_to(Reg, Last, [Value | Seen])
+    end.
 
 three_nodes_forget_a_dead_process(Config) ->
     {Reg, [A | _] = Nodes} = start_everywhere(Config),
@@ -189,6 +208,26 @@ three_nodes_one_starts_late(Config) ->
     _ = holt_ct:start_registry(C, #{name => Reg}),
     await_count(Nodes, Reg, 1000),
     await_agreement(Nodes, Reg).
+
+%% The newer registration would win if its node had met a peer.
+three_nodes_booting_one_takes_no_name(Config) ->
+    Reg = registry(Config),
+    [A, B, Booting] = Nodes = nodes_of(Config),
+    _ = [holt_ct:start_registry(Node, #{name => Reg}) || Node <- [A, B]],
+    ok = holt_ct:await_ready([A, B], Reg),
+    Holder = holt_ct:call(A, fun() -> holt_ct:register(Reg, key, older, []) end),
+    Replica = holt_replica:process_name(Reg),
+    everywhere([A, B], fun() -> ok = sys:suspend(Replica) end),
+    holt_ct_cluster:tick(),
+    _ = holt_ct:start_registry(Booting, #{name => Reg}),
+    Newer = holt_ct:call(Booting, fun() -> holt_ct:register(Reg, key, newer, []) end),
+    Watcher = holt_ct:exit_watch(Booting, Newer),
+    everywhere([A, B], fun() -> ok = sys:resume(Replica) end),
+    ?assertEqual(
+        {shutdown, {name_conflict, {key, newer}, Reg, Holder}},
+        holt_ct:exit_reason(Booting, Watcher)
+    ),
+    await_name(Nodes, Reg, key, Holder).
 
 three_nodes_two_thousand_names_each(Config) ->
     {Reg, Nodes} = start_everywhere(Config),

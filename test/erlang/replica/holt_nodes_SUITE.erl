@@ -18,13 +18,14 @@ all() ->
         node_is_killed_and_its_names_vanish,
         node_comes_back_under_its_name,
         two_holders_meet,
+        fast_clock_is_bounded,
+        distribution_starts_after_the_instance,
         chaos_ends_in_agreement
     ] ++
         holt_ct:extended([
             node_stops_in_order,
             default_instance_logs_only_when_used,
             link_is_cut_and_heals,
-            distribution_starts_after_the_instance,
             distribution_starts_and_stops_again,
             distribution_starts_under_an_orphan,
             hidden_node_takes_part,
@@ -141,6 +142,22 @@ two_holders_meet(Config) ->
                 [{bystander, Node} || Node <- Nodes]
         ),
         ?assertEqual(Expected, [Key || {Key, _, _} <- agreed_list(Nodes, Reg)])
+    after
+        holt_ct:stop_nodes(Nodes)
+    end.
+
+%% Of two medians, the lower one counts.
+fast_clock_is_bounded(Config) ->
+    Reg = registry(Config),
+    Options = #{instances => [Reg], clock_offset_ms => [0, 3600000]},
+    #{nodes := [_, Fast] = Nodes} = holt_test:start_cluster(2, Options),
+    try
+        ok = holt_ct:await_ready(Nodes, Reg),
+        #{stamp := Stamp} = holt_ct:call(Fast, fun() ->
+            _ = holt_ct:register(Reg, key, 1, []),
+            holt_registry:explain(Reg, key)
+        end),
+        ?assertMatch(Ahead when Ahead =< 5000, (Stamp bsr 16) - os:system_time(millisecond))
     after
         holt_ct:stop_nodes(Nodes)
     end.

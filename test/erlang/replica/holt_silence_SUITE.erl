@@ -13,8 +13,9 @@
 -define(CHILDREN, 30).
 
 all() ->
-    [children_leave_a_frozen_node, full_connection_queues_within_a_bound] ++
+    [full_connection_queues_within_a_bound] ++
         holt_ct:extended([
+            children_leave_a_frozen_node,
             abandoned_start_is_not_carried_out_later,
             cast_enters_a_full_connection_that_has_moved,
             new_work_avoids_a_suspect,

@@ -17,8 +17,9 @@ suite() ->
     [{timetrap, {minutes, 5}}].
 
 all() ->
-    [lease_fences_through_faults] ++
+    [tokens_grow_in_postgres, tokens_grow_in_sqlite] ++
         holt_ct:extended([
+            lease_fences_through_faults,
             sigterm_hands_the_lease_over_at_once,
             sigterm_hands_a_lease_in_sqlite_over,
             without_a_store_it_converges,
@@ -45,6 +46,33 @@ without_a_store_it_converges(_Config) ->
     Second = node(await_one(Nodes -- [Healed])),
     ok = holt_test:shutdown(Second),
     await_one(Nodes -- [Healed, Second]).
+
+tokens_grow_in_postgres(Config) ->
+    Db = proplists:get_value(db, Config),
+    tokens_grow(Db, #{}),
+    {ok, _} = holt_ct_postgres:sql(Db, <<"TRUNCATE holt_store">>).
+
+tokens_grow_in_sqlite(Config) ->
+    Store = holt_ct_sqlite:store(holt_ct_sqlite:new_path(Config)),
+    tokens_grow(proplists:get_value(db, Config), #{store => Store}).
+
+%% The lease is released after a crash and in a stop, and runs out after a kill.
+tokens_grow(Db, Options) ->
+    Nodes = cluster(with_lease(Db, Options#{lease_ms => ?LEASE_MS, poll_ms => 100})),
+    Holder = fun(Among, Former) ->
+        Pid = await_one(Among, Former),
+        {ok, Token} = call(node(Pid), holt_singleton, token, [job]),
+        {node(Pid), Pid, Token}
+    end,
+    {First, Crashing, T1} = Holder(Nodes, none),
+    true = call(First, erlang, exit, [Crashing, kill]),
+    {Stopping, _, T2} = Holder(Nodes, Crashing),
+    ok = holt_test:shutdown(Stopping),
+    {Killed, _, T3} = Holder(Nodes -- [Stopping], none),
+    ok = holt_test:kill(Killed),
+    {_, _, T4} = Holder(Nodes -- [Stopping, Killed], none),
+    ?assertEqual([T1, T2, T3, T4], lists:usort([T1, T2, T3, T4])),
+    holt_test:stop().
 
 %% The child keeps writing its token to a guarded table, also when it has become stale.
 lease_fences_through_faults(Config) ->

@@ -12,7 +12,7 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 all() ->
-    [map, sqlite, postgres, each_flaw_is_found, invalid_store_is_refused].
+    [map, sqlite, postgres] ++ holt_ct:extended([each_flaw_is_found, invalid_store_is_refused]).
 
 init_per_suite(Config) ->
     ok = application:set_env(holt, default, false),

@@ -18,14 +18,12 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 all() ->
-    [
-        node_on_a_copy_is_refused,
-        hidden_rows_are_not_taken_for_missing,
-        policy_by_row_fails_only_the_hidden_entities,
-        node_without_the_migration_takes_no_entities,
-        default_store_beside_a_database_is_logged
-    ] ++
+    [node_on_a_copy_is_refused] ++
         holt_ct:extended([
+            hidden_rows_are_not_taken_for_missing,
+            policy_by_row_fails_only_the_hidden_entities,
+            node_without_the_migration_takes_no_entities,
+            default_store_beside_a_database_is_logged,
             node_that_connects_late_is_refused,
             idle_stray_that_booted_first_is_refused,
             casts_count_as_use,

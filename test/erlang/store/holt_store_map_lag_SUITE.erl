@@ -19,12 +19,10 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 all() ->
-    [
-        drain_and_stop_lose_nothing,
-        daemon_is_no_second_copy_beside_a_node,
-        save_of_a_killed_entity_replaces_no_later_one
-    ] ++
+    [daemon_is_no_second_copy_beside_a_node] ++
         holt_ct:extended([
+            drain_and_stop_lose_nothing,
+            save_of_a_killed_entity_replaces_no_later_one,
             woken_copy_overwrites_no_save,
             rebalance_and_strays_lose_nothing,
             passivation_loses_nothing_with_local_placement,

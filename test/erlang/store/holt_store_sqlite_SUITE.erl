@@ -41,16 +41,16 @@ all() ->
         pages_use_an_index,
         backup_is_a_snapshot,
         wrong_use_is_explained,
+        foreign_lock_is_an_outage,
+        node_with_another_file_is_refused,
         two_os_processes_lose_nothing_in_a_kill
     ] ++
         holt_ct:extended([
             damage_in_a_large_file_ends_all_writes,
             file_that_is_mounted_alone_is_refused,
             node_without_its_log_leaves_the_next_one_alone,
-            foreign_lock_is_an_outage,
             migration_sees_another_os_process,
             full_disk_is_an_outage,
-            node_with_another_file_is_refused,
             missing_driver_is_named
         ]).
 

@@ -12,7 +12,7 @@
 -import(holt_ct_deploy, [call_all/3]).
 
 all() ->
-    [majority_keeps_its_processes_with_a_quorum] ++
+    [majority_keeps_its_processes_with_a_quorum, ended_children_stay_ended] ++
         holt_ct:extended([
             majority_keeps_its_processes,
             majority_keeps_its_processes_with_unique_ids,
@@ -23,7 +23,6 @@ all() ->
             saved_state_moves_back_after_a_heal,
             both_states_merge_while_children_move_back,
             one_connection_fails,
-            ended_children_stay_ended,
             nodes_boot_alone,
             same_names_start_on_both_sides
         ]).
