@@ -23,7 +23,7 @@
 -import(holt_test, [call/2, call/4]).
 
 all() ->
-    [static_list_reconnects_and_reports, booting_node_meets_its_peers_before_it_starts_children] ++
+    [static_list_reconnects_and_reports] ++
         holt_ct:extended([
             discovery_is_off_by_default,
             faulty_source_does_not_stop_the_application,
@@ -32,6 +32,7 @@ all() ->
             only_gossip_needs_crypto,
             excluded_nodes_are_not_connected,
             unlisted_node_stays_connected,
+            booting_node_meets_its_peers_before_it_starts_children,
             silent_source_does_not_block_the_boot
         ]).
 

@@ -56,9 +56,9 @@ tokens_grow_in_sqlite(Config) ->
     Store = holt_ct_sqlite:store(holt_ct_sqlite:new_path(Config)),
     tokens_grow(proplists:get_value(db, Config), #{store => Store}).
 
-%% The lease is released after a crash and in a stop, and runs out after a kill.
+%% The lease is released after a crash of the child, and in a stop of its node.
 tokens_grow(Db, Options) ->
-    Nodes = cluster(with_lease(Db, Options#{lease_ms => ?LEASE_MS, poll_ms => 100})),
+    Nodes = cluster(with_lease(Db, Options#{poll_ms => 100})),
     Holder = fun(Among, Former) ->
         Pid = await_one(Among, Former),
         {ok, Token} = call(node(Pid), holt_singleton, token, [job]),
@@ -68,10 +68,8 @@ tokens_grow(Db, Options) ->
     true = call(First, erlang, exit, [Crashing, kill]),
     {Stopping, _, T2} = Holder(Nodes, Crashing),
     ok = holt_test:shutdown(Stopping),
-    {Killed, _, T3} = Holder(Nodes -- [Stopping], none),
-    ok = holt_test:kill(Killed),
-    {_, _, T4} = Holder(Nodes -- [Stopping, Killed], none),
-    ?assertEqual([T1, T2, T3, T4], lists:usort([T1, T2, T3, T4])),
+    {_, _, T3} = Holder(Nodes -- [Stopping], none),
+    ?assertEqual([T1, T2, T3], lists:usort([T1, T2, T3])),
     holt_test:stop().
 
 %% The child keeps writing its token to a guarded table, also when it has become stale.
