@@ -28,8 +28,8 @@
 %% on and active redistribution.  The application setting `default' holds further options, or is
 %% `false' for no default instance.  `{via, holt, Name}' is a name for OTP's behaviours.
 %%
-%% {@link call/3}, {@link cast/2} and {@link send/2} also take the via tuple of any other process,
-%% and need no default instance for that.
+%% {@link call/3}, {@link cast/2} and {@link send/2} also take the via tuple or the pid of any other
+%% process, and need no default instance for that.
 -module(holt).
 
 -compile({parse_transform, holt_doc}).
@@ -123,15 +123,19 @@ whereis_name(Name) ->
 registered() ->
     holt_names:registered(?INSTANCE).
 
-%% @doc Sends a message to a name or a via tuple, and returns `ok'.
+%% @doc Sends a message to a name, a via tuple or a pid, and returns `ok'.
 %%
 %% While the process starts, moves or restarts, the message waits on this node, and then arrives
 %% once. The messages and calls of one sender to one process keep their order. A message to an
-%% unknown name is dropped. See {@link call/3} for via tuples.
+%% unknown name is dropped. See {@link call/3} for the addresses.
 %% @see holt_names:send/3
 -spec send(name() | via(), Message :: term()) -> ok.
 send(Name, Message) ->
-    case route(Name) of
+    send(Name, Message, send).
+
+-spec send(name() | via(), Message :: term(), cast | send) -> ok.
+send(Name, Message, Function) ->
+    case route(Name, Function) of
         name -> holt_names:send(?INSTANCE, Name, Message);
         Route -> holt_via:send(Route, Message)
     end.
@@ -140,13 +144,13 @@ send(Name, Message) ->
 %% @see holt_names:cast/3
 -spec cast(name() | via(), Request :: term()) -> ok.
 cast(Name, Request) ->
-    send(Name, {'$gen_cast', Request}).
+    send(Name, {'$gen_cast', Request}, cast).
 
 %% @doc Calls a process as {@link call/3} does, with a timeout of five seconds.
 %% @see holt_names:call/3
 -spec call(name() | via(), Request :: term()) -> term().
 call(Name, Request) ->
-    case route(Name) of
+    case route(Name, call) of
         name -> holt_names:call(?INSTANCE, Name, Request);
         Route -> ?RESULT(holt_via:call(Route, Request, ?CALL_MS), [Name, Request])
     end.
@@ -158,8 +162,12 @@ call(Name, Request) ->
 %% the process exits without replying, or if its node is lost.
 %%
 %% A via tuple may be that of a unique {@link holt_registry}, of {@link holt_names}, of
-%% {@link holt_singleton} or of this module. Any other goes to `gen_server:call/3'. A process that
-%% has the whole tuple as its name in the default instance comes first.
+%% {@link holt_singleton} or of this module. Any other goes to `gen_server:call/3', and so does a
+%% pid: such a request does not follow a move. A process that has the whole tuple, or the pid, as
+%% its name in the default instance comes first.
+%%
+%% An atom, `{Name, Node}' and `{global, Name}' are names in the default instance like any other
+%% term. They do not reach a process that OTP knows by that address, and holt warns about that.
 %%
 %% ```
 %%   1> {ok, _} = holt_registry:start_link(#{name => doc_rooms}).
@@ -169,14 +177,19 @@ call(Name, Request) ->
 %% @see holt_names:call/4
 -spec call(name() | via(), Request :: term(), timeout()) -> term().
 call(Name, Request, Timeout) ->
-    case route(Name) of
+    case route(Name, call) of
         name -> holt_names:call(?INSTANCE, Name, Request, Timeout);
         Route -> ?RESULT(holt_via:call(Route, Request, Timeout), [Name, Request, Timeout])
     end.
 
--spec route(name() | via()) -> holt_via:route() | name.
-route({via, _, _} = Via) -> holt_via:route(?INSTANCE, Via);
-route(_Name) -> name.
+-spec route(name() | via(), call | cast | send) -> holt_via:route() | name.
+route({via, _, _} = Via, _Function) ->
+    holt_via:route(?INSTANCE, Via);
+route(Pid, _Function) when is_pid(Pid) ->
+    holt_via:route(?INSTANCE, Pid);
+route(Name, Function) ->
+    ok = holt_plain_address:check(?INSTANCE, Name, Function),
+    name.
 
 %% @private
 -spec holt_route(name()) -> holt_via:route().

@@ -40,6 +40,7 @@ init(Sources) ->
     ok = holt_gate:new_tables(),
     ok = holt_causal:new_table(),
     ok = holt_marks:new_table(),
+    ok = holt_starting:new_table(),
     ok = holt_entity_failures:new_table(),
     ok = holt_entity_stuck:new_table(),
     ok = holt_sandbox_work:new_table(),

@@ -10,11 +10,12 @@
 
 -export([new_table/0, set_aside/1, opening/2, include/2, closed/1, list/1]).
 
--define(ROLES, [written, naming, keeping]).
+-define(ROLES, [written, naming, keeping, supervising]).
 
 %% `written': a child may write to it or read from it.  `naming': a child may have a name or a group
-%% in it.  `keeping': a supervisor that has had a keeper on this node.
--type role() :: written | naming | keeping.
+%% in it.  `keeping': a supervisor that has had a keeper on this node.  `supervising': any
+%% supervisor, also one that is set aside.
+-type role() :: written | naming | keeping | supervising.
 
 %% @doc Creates the table for the calling process.  An instance may have outlived the application.
 -spec new_table() -> ok.
@@ -29,6 +30,7 @@ set_aside(Names) ->
 
 -spec opening(Name :: atom(), Keys :: atom()) -> ok.
 opening(Name, Keys) ->
+    ok = include(Name, [supervising || Keys =:= children]),
     case holt_node_facts:get({?MODULE, Name}) of
         aside -> ok;
         none when Keys =:= map; Keys =:= children -> include(Name, [written]);

@@ -45,6 +45,7 @@
     | member_events
     | refusals
     | messages
+    | addresses
     | callbacks
     | values
     | stalls

@@ -8,21 +8,22 @@
 
 -export([find/3]).
 
-%% @doc Returns the supervisor.  If there is none, the registry stands in for it.
--spec find(Registry :: atom(), Key :: term(), holt_remote:timeout_ms()) -> atom().
+-spec find(Registry :: atom(), Key :: term(), holt_remote:timeout_ms()) ->
+    {ok, Supervisor :: atom()} | none.
 find(Registry, Key, Ms) ->
-    Local = [Name || {Name, _} <- holt_nif:instances(), holt_children:find_config(Name) =/= error],
+    Open = holt_child_instances:list(supervising),
+    Local = [Name || Name <- Open, holt_children:find_config(Name) =/= error],
     %% This comes first: a record that arrives during the search must not make a miss count.
     IsComplete = is_complete(Local, Registry, Key),
     case {find_here(lists:filter(fun has_children/1, Local), Registry, Key), IsComplete} of
         {{value, Sup}, _} ->
-            Sup;
+            {ok, Sup};
         {false, true} ->
-            Registry;
+            none;
         {false, false} ->
             case holt_deadline:within(fun() -> find_elsewhere(Registry, Key) end, Ms) of
-                {ok, [Sup | _]} -> Sup;
-                _NoneOrTimeout -> Registry
+                {ok, [Sup | _]} -> {ok, Sup};
+                _NoneOrTimeout -> none
             end
     end.
 
@@ -63,8 +64,12 @@ is_at_rest(Registry, Key) ->
     case holt_nif:whereis(Registry, Key) of
         {invalid, _} -> false;
         undefined -> holt_marks:moved_holder(Registry, Key) =:= [];
-        Pid -> not holt_gate:is_closed(Pid)
+        Pid -> not holt_gate:is_closed(Pid) andalso not may_be_arriving(Pid, Registry, Key)
     end.
+
+-spec may_be_arriving(pid(), Registry :: atom(), Key :: term()) -> boolean().
+may_be_arriving(Pid, Registry, Key) ->
+    holt_marks:moved_holder(Registry, Key) =/= [] andalso not holt_starting:is_known(Pid).
 
 %% Earlier releases have no function that takes a list of supervisors.
 -spec find_elsewhere(Registry :: atom(), Key :: term()) -> [Supervisor :: atom()].

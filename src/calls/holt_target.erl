@@ -17,8 +17,12 @@
 
 %% `again': look for the process at once.  `pause': do so after a backoff, since no change will
 %% announce that a failure is over.  `wait': do so when the closed gate or the target has changed.
+%% `await', from absent/4: do so when the target or one of these topics has changed.
 -type step() ::
-    {done, result()} | {send, pid(), Request :: term()} | {again | pause | wait, Request :: term()}.
+    {done, result()}
+    | {send, pid(), Request :: term()}
+    | {again | pause | wait, Request :: term()}
+    | {await, [holt_wait:topic()]}.
 
 %% `casts' is a call without a timeout, to a process whose gate never closes.  Plain messages have
 %% the outcome `{ok, Count}': a busy connection may take only the first ones.
@@ -46,7 +50,9 @@
 -callback confirms_casts() -> boolean().
 %% Returns the request that delivers queued casts.  It succeeds with `{ok, Count}' for the first
 %% ones.  A target that acknowledges casts applies those of a ticket once, and repeats its count.
--callback cast_request([Cast :: term(), ...], holt_cast_delivery:attempt()) -> Request :: term().
+%% Any other kind also gets `direct', for a sender's own attempt.
+-callback cast_request([Cast :: term(), ...], holt_cast_delivery:attempt() | direct) ->
+    Request :: term().
 %% Returns whether the target is in a move, which is no reason to refuse casts.
 -callback is_moving(Address :: term()) -> boolean().
 %% For a target that acknowledges casts: returns whether they are kept after this failure.

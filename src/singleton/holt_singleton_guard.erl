@@ -13,7 +13,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([start_link/2, quiesce/1, stop/1, kill/1]).
+-export([start_link/2, quiesce/2, stop/1, kill/1]).
 -export([init/3]).
 
 %% How long the orphans of a child whose `shutdown' is `infinity' may take to exit.  The supervisor
@@ -35,9 +35,10 @@ start_link(Config, Token) ->
     spawn_link(?MODULE, init, [self(), Config, Token]).
 
 %% @doc Holds back new requests to the child.  `{quiet, Guard}' follows the last open one.
--spec quiesce(Guard :: pid()) -> ok.
-quiesce(Guard) ->
-    order(Guard, quiesce).
+%% While the child only waits to reply, casts reach it until the deadline.
+-spec quiesce(Guard :: pid(), CastsUntil :: holt_deadline:deadline()) -> ok.
+quiesce(Guard, CastsUntil) ->
+    order(Guard, {quiesce, CastsUntil}).
 
 %% @doc Asks the child to stop.
 -spec stop(Guard :: pid()) -> ok.
@@ -49,7 +50,7 @@ stop(Guard) ->
 kill(Guard) ->
     order(Guard, kill).
 
--spec order(Guard :: pid(), quiesce | stop | kill) -> ok.
+-spec order(Guard :: pid(), {quiesce, holt_deadline:deadline()} | stop | kill) -> ok.
 order(Guard, Order) ->
     Guard ! {self(), Order},
     ok.
@@ -72,8 +73,8 @@ run(#guard{lease = Lease, parent = Parent, child = Child} = Guard) ->
         {quiet, Parent} ->
             Lease ! {quiet, self()},
             run(Guard);
-        {Lease, quiesce} ->
-            Parent ! {self(), quiesce},
+        {Lease, {quiesce, _} = Order} ->
+            Parent ! {self(), Order},
             run(Guard);
         {Lease, stop} ->
             %% The links that show the tree are lost as it stops.

@@ -44,17 +44,19 @@ wait(Guard, Pid, Awaited) ->
         {'EXIT', Pid, Reason} ->
             ok = holt_marks:note_exit(Pid, Reason),
             exit({exited, Reason});
-        {Guard, quiesce} ->
-            Move = #{moving => none, below => [], linked => []},
-            wait(Guard, Pid, holt_gate:close(Pid, Move));
+        {Guard, {quiesce, CastsUntil}} ->
+            Gate = holt_gate:close(Pid, #{moving => none, below => [], linked => []}),
+            ok = holt_gate:admit_casts(Pid, CastsUntil),
+            wait(Guard, Pid, Gate);
         {Awaited, closed} ->
             wait(Guard, Pid, flush(Guard, Pid));
-        {Awaited, calls_open} ->
+        {Awaited, Progress} when Progress =:= calls_open; Progress =:= cast_admitted ->
             wait(Guard, Pid, Awaited);
         {Awaited, _Flushed} ->
             Guard ! {quiet, self()},
             wait(Guard, Pid, none);
         {Guard, stop} ->
+            ok = holt_gate:admit_casts(Pid, holt_deadline:new(0)),
             true = exit(Pid, shutdown),
             wait(Guard, Pid, none);
         {'EXIT', Guard, _} ->

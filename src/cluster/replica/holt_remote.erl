@@ -16,7 +16,8 @@
 
 %% Asking
 -export([call/4, call_member/4, relay/4, process_name/1, wake/1, is_linked/1, vouchers/2]).
--export([is_reached/2, server_call/3, rpc/5, multicall/5, multicall/2, call_and_exit/3, rpc_and_exit/5]).
+-export([is_reached/2]).
+-export([server_call/3, rpc/5, multicall/5, multicall/2, call_and_exit/3, rpc_and_exit/5]).
 %% Answering
 -export([serve/2, pass_on/3, reply/2, aside/2, with_version/2]).
 

@@ -178,7 +178,8 @@ report(Report, Earlier, #runner{entity = Entity, name = Name, number = Number} =
     end.
 
 -spec run(#runner{}) -> ok.
-run(#runner{config = #{name := Type} = Config, task = #{timeout := Timeout}} = Runner) ->
+run(#runner{config = #{name := Type} = Config, source = Source} = Runner) ->
+    #{timeout := Timeout} = Runner#runner.task,
     Began = erlang:monotonic_time(),
     ok = emit(task_start, #{count => 1}, #{}, Runner),
     Worker = spawn_link(?MODULE, work, [self(), Runner]),
@@ -190,7 +191,7 @@ run(#runner{config = #{name := Type} = Config, task = #{timeout := Timeout}} = R
     ok = emit(task_stop, #{duration => Duration}, #{result => result(End)}, Runner),
     case End of
         {dismissed, _Why} -> ok;
-        {failed, Why} -> conclude(holt_task_setup:failure(Why, Runner#runner.source, Config), Runner);
+        {failed, Why} -> conclude(holt_task_setup:failure(Why, Source, Config), Runner);
         Returned -> conclude(Returned, Runner)
     end.
 

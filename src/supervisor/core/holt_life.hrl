@@ -24,6 +24,8 @@
     released = false :: boolean(),
     %% The target, or the process, has yet to answer the last offer or barrier.
     silent = false :: boolean(),
+    %% A cast has slipped through its closed gate.
+    has_late_cast = false :: boolean(),
     offer = none :: term(),
     signal = dead :: traps | obeys | dead
 }).

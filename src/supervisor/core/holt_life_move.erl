@@ -4,7 +4,7 @@
 %%
 %% ```
 %%   offering     the target has to have room
-%%   closing      all nodes have to finish their requests
+%%   closing      all nodes have to finish their requests; a cast may complete a deferred reply
 %%   flushing     the process has to work off its mailbox
 %%   claiming     of an unknown kind of process, only one is asked at a time
 %%   asking       the process has to hand over its state
@@ -17,7 +17,7 @@
 
 -import(holt_life_goal, [also/2, is_forced/1]).
 
--export([advance/4, offer/2, close/2, rush/2, answered/3, dismiss/1, signal/2]).
+-export([advance/4, offer/2, close/2, rush/2, answered/3, dismiss/1, signal/2, casts_ms/1]).
 
 %% How long a move that can wait keeps callers from a process that has nothing to do, and the
 %% longest pause before it tries again.
@@ -134,7 +134,13 @@ calls_ms(#life{goal = #goal{why = Why}, shutdown = Shutdown}, #{handoff_ms := Ms
 rush(#life{phase = offering} = Life, Config) ->
     close(Life, Config);
 rush(Life, Config) ->
-    {Life, [{timer, calls_ms(Life, Config)}]}.
+    {Life, [{admit_casts, 0}, {timer, calls_ms(Life, Config)}]}.
+
+%% @doc Returns the part of the time for open calls in which casts still reach the process.  None
+%% may be on its way into the mailbox when that time is over.
+-spec casts_ms(CallsMs :: non_neg_integer()) -> non_neg_integer().
+casts_ms(Ms) ->
+    Ms - Ms div 10.
 
 %% While the process is at work, callers lose nothing by waiting at the gate instead of in its
 %% mailbox.  If it is idle and a call is still open, it has deferred that reply, maybe for long.  A
@@ -156,6 +162,22 @@ closing(calls_open, #goal{why = balance, released = false, silent = false} = Goa
     end;
 closing(flushed, #goal{why = balance, released = false, silent = true}, Life, _Config) ->
     {Life, [{timer, ?IDLE_MS}]};
+%% A process that may have handed over, or that has lost to another copy, would take casts in vain.
+closing(calls_open, #goal{why = Why, released = false}, Life, Config) when
+    Why =/= balance, Why =/= conflict, Life#life.unanswered =:= none
+->
+    {Life, [{admit_casts, casts_ms(calls_ms(Life, Config))}]};
+closing(cast_admitted, Goal, Life, _Config) ->
+    {Life#life{goal = Goal#goal{has_late_cast = true}}, []};
+%% The process may still be handling that cast.
+closing(timeout, #goal{has_late_cast = true, process = #{otp := true}} = Goal, Life, Config) ->
+    case is_forced(Goal#goal.why) of
+        true ->
+            Flushing = Life#life{phase = flushing, goal = Goal#goal{silent = false}},
+            {Flushing, [{report, overdue_calls}, barrier, {timer, calls_ms(Life, Config)}]};
+        false ->
+            overdue(Goal, Life, Config)
+    end;
 closing(timeout, Goal, Life, Config) ->
     overdue(Goal, Life, Config);
 closing(_Event, _Goal, Life, _Config) ->

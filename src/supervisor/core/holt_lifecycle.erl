@@ -110,8 +110,9 @@
     | accepted
     | queued
     | refused
-    %% The gate has to wait for a call, and the gate has closed.
+    %% The gate has to wait for a call, it has let a cast through meanwhile, and it has closed.
     | calls_open
+    | cast_admitted
     | closed
     | flushed
     %% The process may be asked, and that may have changed.
@@ -153,6 +154,8 @@
     %% Asks the target for room, and stops new requests to the process.
     | {offer, holt_nif:member(), Terms :: term(), urgent | relaxed}
     | {close, holt_nif:member() | line | here}
+    %% Lets casts through while calls are open, until this time after the gate began to close.
+    | {admit_casts, Ms :: non_neg_integer()}
     %% Asks whether the process may be asked, as its kind is not known to understand that.
     | {claim, holt_handoff:profile(), IsForced :: boolean()}
     %% The messages and signals to the process.

@@ -10,6 +10,11 @@
 %% A deferred reply may depend on a request from a process that the callee has spawned.  Such a
 %% process may enter as long as the gate waits for anybody else.
 %%
+%% It may also depend on anybody's cast.  So a gate that has waited a moment for calls is
+%% <em>ajar</em>: the couriers of queued casts hand them to the server on the process's node, one at
+%% a time.  That passes one on only if the process is idle and the gate is still waiting.  So no
+%% backlog builds up, and no cast can arrive after the last acknowledgement.
+%%
 %% The gate of a child that is a supervisor includes those of the named processes below it.  These
 %% can still call each other.  They can also join the gate of another such child, or two trees
 %% would wait for each other.
@@ -22,8 +27,9 @@
 -export([new_tables/0]).
 %% For callers
 -export([enter/1, leave/0, has_gate/1, is_closed/1, is_open/1, topics/1]).
+-export([is_ajar/1, slip/2]).
 %% For keepers
--export([close/2, open/1]).
+-export([close/2, admit_casts/2, open/1]).
 
 -export_type([move/0]).
 
@@ -109,7 +115,40 @@ is_closed(Pid) ->
 is_open(Pid) ->
     not has(Pid) andalso holt_heartbeat:state(node(Pid)) =:= alive.
 
-%% @doc Returns the topics of changes to {@link is_open/1}.
+%% @doc Returns whether a cast may {@link slip/2} through a closed gate.
+-spec is_ajar(pid()) -> boolean().
+is_ajar(Pid) ->
+    try ets:lookup(?GATES, {ajar, Pid}) of
+        [{_, Deadline}] ->
+            holt_deadline:left(Deadline) > 0 andalso holt_heartbeat:state(node(Pid)) =:= alive;
+        [] ->
+            false
+    catch
+        error:badarg -> false
+    end.
+
+%% @doc Returns the number of messages that have gone through, or `closed'.  The message counts as
+%% sent if the node is lost meanwhile, as one through an open gate would.
+-spec slip(pid(), Message :: term()) -> {ok, 0..1} | closed.
+slip(Pid, Message) ->
+    try holt_remote:server_call({?SERVER, node(Pid)}, {slip, Pid, Message}, infinity) of
+        sent -> {ok, 1};
+        busy -> {ok, 0};
+        _Shut -> shut(Pid)
+    catch
+        exit:{{nodedown, _}, _Call} -> {ok, 1};
+        exit:_ServerHasStopped -> shut(Pid)
+    end.
+
+-spec shut(pid()) -> closed.
+shut(Pid) ->
+    try ets:delete(?GATES, {ajar, Pid}) of
+        true -> closed
+    catch
+        error:badarg -> closed
+    end.
+
+%% @doc Returns the topics of changes to {@link is_open/1} and {@link is_ajar/1}.
 -spec topics(pid()) -> [holt_wait:topic()].
 topics(Pid) ->
     [{?MODULE, Pid}, {holt_heartbeat, node(Pid)}].
@@ -128,6 +167,12 @@ close(Pid, Move) ->
             self() ! {Ref, closed},
             Ref
     end.
+
+%% @doc Lets casts slip through a closed gate until this time.  The caller of {@link close/2} gets
+%% `{Ref, cast_admitted}' for each.
+-spec admit_casts(pid(), holt_deadline:deadline()) -> ok.
+admit_casts(Pid, Deadline) ->
+    gen_server:cast(?SERVER, {admit_casts, Pid, Deadline}).
 
 -spec open(pid()) -> ok.
 open(Pid) ->

@@ -4,6 +4,7 @@
 %% The registered name of the server, and the tag of its messages to other nodes.
 -define(SERVER, holt_gate).
 %% The closed gates: {Process, {closed, Ref} | Deadline}.
+%% Those of them that are ajar: {{ajar, Process}, Deadline}.
 %% Also the nodes that have gates: {Node, peer}.
 -define(GATES, holt_gate).
 %% The callers that have entered: {Caller, Process, IsAwaited}.

@@ -20,6 +20,8 @@
 -define(SILENT_MS, 4000).
 %% The gate of a process that has exited stays closed as long as its marks last.
 -define(SWEEP_MS, holt_marks:lifetime_ms()).
+%% Most open calls end within this time, and their process then takes no further cast.
+-define(AJAR_MS, 100).
 
 -type item() ::
     hello
@@ -27,6 +29,7 @@
     | {moving, pid(), holt_marks:moving()}
     | {linked, pid(), [pid()]}
     | {close | waiting | done, pid(), reference()}
+    | {ajar, pid(), Ms :: pos_integer()}
     | {open | exited, pid()}.
 %% A node that has yet to acknowledge, or a process below whose gate is closing.
 -type awaited() :: node() | pid().
@@ -42,7 +45,8 @@
     move :: holt_gate:move(),
     awaited :: #{awaited() => []},
     %% The callers that have entered while the gate was closing, with their monitors.
-    joined = #{} :: #{pid() => reference()}
+    joined = #{} :: #{pid() => reference()},
+    admits_until = none :: holt_deadline:deadline() | none
 }).
 
 -record(data, {
@@ -71,7 +75,7 @@ init([]) ->
 
 %% @private
 %% A caller may join while the gate waits for more than such callers, or they could keep it waiting.
--spec handle_call(term(), gen_server:from(), #data{}) -> {reply, boolean(), #data{}}.
+-spec handle_call(term(), gen_server:from(), #data{}) -> {reply, atom(), #data{}}.
 handle_call({join, Pid}, {Caller, _}, #data{closed = Closed} = Data) when is_map_key(Pid, Closed) ->
     #gate{awaited = Awaited, joined = Joined} = Gate = map_get(Pid, Closed),
     case map_size(Awaited) =:= 0 of
@@ -82,6 +86,10 @@ handle_call({join, Pid}, {Caller, _}, #data{closed = Closed} = Data) when is_map
             Waiting = Gate#gate{joined = Joined#{Caller => monitor_caller(Caller, Pid)}},
             {reply, true, Data#data{closed = Closed#{Pid := Waiting}}}
     end;
+handle_call({slip, Pid, Message}, _From, #data{closed = Closed} = Data) when
+    is_map_key(Pid, Closed)
+->
+    {reply, slip(Pid, Message, Data), Data};
 handle_call(_Request, _From, Data) ->
     {reply, false, Data}.
 
@@ -91,6 +99,10 @@ handle_cast({close, Pid, #{below := Below} = Move, Keeper, Ref}, Data) ->
     Part = #{moving => {below, Pid}, below => [], linked => []},
     CloseBelow = fun(Of, Acc) -> close(Of, Part, Keeper, Ref, Acc) end,
     {noreply, close(Pid, Move, Keeper, Ref, lists:foldl(CloseBelow, Data, Below))};
+handle_cast({admit_casts, Pid, Until}, #data{closed = Closed} = Data) when
+    is_map_key(Pid, Closed)
+->
+    {noreply, admit_casts(Pid, Until, Data)};
 handle_cast({open, Pid}, Data) ->
     {noreply, finish(open, Pid, Data)};
 handle_cast({left, Caller, Pid}, Data) ->
@@ -106,6 +118,8 @@ handle_info({?SERVER, Peer, Items}, Data) when is_pid(Peer), length(Items) >= 0 
     {noreply, receive_items(node(Peer), Items, meet(Peer, Data))};
 handle_info({closed_below, Pid, Child, Ref}, Data) ->
     {noreply, arrive(Pid, Child, Ref, Data)};
+handle_info({ajar, Pid}, Data) ->
+    {noreply, announce_ajar(Pid, Data)};
 handle_info({exited, _, process, Pid, _}, Data) ->
     {noreply, finish(exited, Pid, Data)};
 handle_info({{caller, Pid}, _, process, Caller, _}, Data) ->
@@ -142,6 +156,7 @@ sweep() ->
     lists:foreach(fun(Caller) -> ets:delete(?CALLERS, Caller) end, Dead),
     ok = holt_wait:sweep(),
     ok = holt_causal:sweep(),
+    ok = holt_starting:sweep(),
     holt_marks:sweep().
 
 %%--------------------------------------------------------------------
@@ -228,6 +243,53 @@ finish(How, Pid, #data{closed = Closed} = Data) ->
     end.
 
 %%--------------------------------------------------------------------
+%% Gates that are ajar.  That of a child decides for the processes below it too.
+
+-spec admit_casts(pid(), holt_deadline:deadline(), #data{}) -> #data{}.
+admit_casts(Pid, Until, #data{closed = Closed} = Data) ->
+    Gate = map_get(Pid, Closed),
+    _ = [erlang:send_after(?AJAR_MS, self(), {ajar, Pid}) || Gate#gate.admits_until =:= none],
+    Data#data{closed = Closed#{Pid := Gate#gate{admits_until = Until}}}.
+
+-spec announce_ajar(pid(), #data{}) -> #data{}.
+announce_ajar(Pid, #data{closed = Closed} = Data) ->
+    case ajar_items(Pid, maps:get(Pid, Closed, none)) of
+        [] -> Data;
+        Items -> post(all, Items, Data)
+    end.
+
+-spec ajar_items(pid(), #gate{} | none) -> [item()].
+ajar_items(Pid, Gate) ->
+    case ajar_ms(Gate) of
+        0 -> [];
+        Ms -> [{ajar, Of, Ms} || Of <- [Pid | map_get(below, Gate#gate.move)]]
+    end.
+
+-spec ajar_ms(#gate{} | none) -> non_neg_integer().
+ajar_ms(#gate{admits_until = Until, awaited = Awaited}) when Until =/= none, Awaited =/= #{} ->
+    holt_deadline:left(Until);
+ajar_ms(_ShutOrGone) ->
+    0.
+
+-spec slip(pid(), Message :: term(), #data{}) -> sent | busy | shut.
+slip(Pid, Message, #data{closed = Closed}) ->
+    Gate =
+        case map_get(Pid, Closed) of
+            #gate{move = #{moving := {below, Child}}} -> maps:get(Child, Closed, none);
+            Own -> Own
+        end,
+    case ajar_ms(Gate) > 0 andalso holt_probe:activity(Pid) of
+        waiting ->
+            Gate#gate.keeper ! {Gate#gate.ref, cast_admitted},
+            Pid ! Message,
+            sent;
+        working ->
+            busy;
+        _ShutOrExited ->
+            shut
+    end.
+
+%%--------------------------------------------------------------------
 %% The items of any node
 
 %% A node closes and opens only the gates of its own processes.
@@ -252,6 +314,7 @@ receive_items(Node, [{exited, Pid} | Rest], Until, Closing, Data) when
     is_pid(Pid), node(Pid) =:= Node
 ->
     true = ets:insert(?GATES, {Pid, Until}),
+    true = ets:delete(?GATES, {ajar, Pid}),
     receive_items(Node, Rest, Until, Closing, Data);
 receive_items(Node, [{done, Pid, Ref} | Rest], Until, Closing, Data) ->
     receive_items(Node, Rest, Until, Closing, arrive(Node, Pid, Ref, Data));
@@ -273,8 +336,13 @@ apply_item({linked, Pid, Linked}, _Node, Data) when is_pid(Pid), length(Linked) 
     Further = holt_linked:mark(Pid, Linked),
     Post = fun(Node, Acc) -> post(Node, [{linked, Pid, Further ++ Linked}], Acc) end,
     lists:foldl(Post, Data, lists:usort([node(Of) || Of <- Further]));
+apply_item({ajar, Pid, Ms}, Node, Data) when node(Pid) =:= Node, is_integer(Ms), Ms > 0 ->
+    true = ets:insert(?GATES, {{ajar, Pid}, holt_deadline:new(Ms)}),
+    ok = holt_wait:wake(holt_gate, Pid),
+    Data;
 apply_item({open, Pid}, Node, Data) when is_pid(Pid), node(Pid) =:= Node ->
     true = ets:delete(?GATES, Pid),
+    true = ets:delete(?GATES, {ajar, Pid}),
     ok = holt_wait:wake(holt_gate, Pid),
     Data;
 apply_item(_Item, _Node, Data) ->
@@ -383,8 +451,8 @@ meet(Peer, #data{peers = Peers, closed = Closed} = Data) ->
     ok = holt_wait:wake_all(holt_gate),
     true = ets:insert(?GATES, {Node, peer}),
     Sender = spawn_link(fun() -> relay(Peer) end),
-    Items = [hello | [Item || {Pid, Gate} <- maps:to_list(Closed), Item <- close_items(Pid, Gate)]],
-    post(Node, Items, Data#data{peers = Peers#{Node => {Sender, idle}}}).
+    Items = [close_items(Of, Gate) ++ ajar_items(Of, Gate) || {Of, Gate} <- maps:to_list(Closed)],
+    post(Node, [hello | lists:append(Items)], Data#data{peers = Peers#{Node => {Sender, idle}}}).
 
 -spec relay(Peer :: pid()) -> no_return().
 relay(Peer) ->

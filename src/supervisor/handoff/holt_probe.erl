@@ -7,7 +7,7 @@
 %% others wait for the verdict, so that at most one crashes on a message that it does not know.
 -module(holt_probe).
 
--export([profile/4, is_otp/1, is_idle/1, flush/1, claim/3, release/2, learn/3]).
+-export([profile/4, is_otp/1, is_idle/1, activity/1, flush/1, claim/3, release/2, learn/3]).
 
 -export_type([kind/0, verdict/0]).
 
@@ -63,6 +63,27 @@ is_idle(Pid) ->
         [{_, 0}, {_, waiting}, {_, {gen_server, loop, _}}] -> true;
         _ -> false
     end.
+
+%% @doc Returns whether a local process waits for its next message.  An OTP process that waits
+%% inside a callback is working.  Of any other process, that cannot be known.
+-spec activity(pid()) -> waiting | working | exited.
+activity(Pid) ->
+    case process_info(Pid, [message_queue_len, status, current_function]) of
+        [{_, 0}, {_, waiting}, {_, Function}] ->
+            case is_loop(Function) orelse not is_otp(Pid) of
+                true -> waiting;
+                false -> working
+            end;
+        [_, _, _] ->
+            working;
+        undefined ->
+            exited
+    end.
+
+-spec is_loop(mfa() | undefined) -> boolean().
+is_loop({erlang, hibernate, _}) -> true;
+is_loop({Module, _, _}) -> lists:member(Module, [gen_server, gen_statem, gen_event]);
+is_loop(undefined) -> false.
 
 %% @doc Returns when those of these processes that answer system messages have handled the messages
 %% that they have now, or have exited.

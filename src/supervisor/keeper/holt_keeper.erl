@@ -48,6 +48,8 @@
     patience => holt_patience:patience(),
     %% The named processes below the child, while its gate is closed.
     below => [pid()],
+    %% The process whose closed gate lets casts through.
+    admits => pid(),
     %% The record when the target was chosen.
     record => {holt_child:state(), Value :: binary()},
     offer => {holt_nif:member(), reference()},

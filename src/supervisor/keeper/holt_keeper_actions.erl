@@ -20,7 +20,21 @@
 -spec step(holt_lifecycle:event(), #data{}) -> #data{}.
 step(Event, #data{name = Name, life = Life} = Data) ->
     {Next, Actions} = holt_lifecycle:step(Event, Life, holt_children:config(Name)),
-    perform_all(Actions, holt_lifecycle:pid(Next), Data#data{life = Next}).
+    Stepped = Data#data{life = Next},
+    perform_all(Actions, holt_lifecycle:pid(Next), stop_admitting(Stepped)).
+
+%% A process may have to stop while its gate still waits for calls.
+-spec stop_admitting(#data{}) -> #data{}.
+stop_admitting(#data{notes = #{admits := Pid} = Notes, life = Life} = Data) ->
+    case holt_lifecycle:phase(Life) of
+        closing ->
+            Data;
+        _Later ->
+            ok = holt_gate:admit_casts(Pid, holt_deadline:new(0)),
+            Data#data{notes = maps:remove(admits, Notes)}
+    end;
+stop_admitting(Data) ->
+    Data.
 
 -spec perform_all([holt_lifecycle:action()], pid() | none, #data{}) -> #data{}.
 perform_all([barrier], Pid, #data{notes = #{below := []} = Notes} = Data) ->
@@ -106,6 +120,9 @@ perform({close, To}, Pid, #data{name = Name, id = Id, notes = Notes} = Data) ->
     {Moving, Below} = holt_marks:moving(holt_children:config(Name), Id, Tree),
     Ref = holt_gate:close(Pid, #{moving => Moving, below => Below, linked => Linked}),
     Data#data{notes = Notes#{began => erlang:monotonic_time(), gate => {Pid, Ref}, below => Below}};
+perform({admit_casts, Ms}, Pid, #data{notes = #{began := Began}} = Data) ->
+    ok = holt_gate:admit_casts(Pid, erlang:convert_time_unit(Began, native, millisecond) + Ms),
+    note(admits, Pid, Data);
 perform({claim, #{probe := Kind} = Profile, IsForced}, _Pid, #data{name = Name} = Data) ->
     case holt_probe:claim(Name, Profile, IsForced) of
         {first, Claimed} -> step({claimed, Claimed}, note(probe, Kind, Data));

@@ -5,7 +5,7 @@
 -module(holt_arrival).
 
 -export([process/2, process/1, phase/1, is_moving/1, is_possible/1, has_ended/1, starter/2]).
--export([is_unsettled/3]).
+-export([has_ended_for_good/2, is_unsettled/3]).
 
 %% @doc Returns the process in a child's record, `again' if it has none now, or `none' if there is
 %% no record.  A member that takes a child over leaves the lost pid there until it has started it.
@@ -113,6 +113,25 @@ is_possible(Name) ->
 has_ended(Name) ->
     not holt_joining:is_starting(Name) andalso not holt_keepers:is_open(Name) andalso
         holt_placement:takers(Name) =:= [] andalso holt_nif:is_open(Name).
+
+%% @doc Does the same, unless another node could still start one of these children.  A connected
+%% node may be about to join, and a member that takes no new children still restarts its own.
+-spec has_ended_for_good(Name :: atom(), Ids :: fun(() -> [term()])) -> boolean().
+has_ended_for_good(Name, Ids) ->
+    has_ended(Name) andalso not may_gain_member(Name) andalso
+        not lists:any(fun(Id) -> is_with_peer(holt_nif:child_get(Name, Id)) end, Ids()).
+
+-spec may_gain_member(Name :: atom()) -> boolean().
+may_gain_member(Name) ->
+    Outside = holt_elsewhere:candidates(Name) -- holt_view:nodes(holt_view:present(Name)),
+    lists:any(fun holt_gate:has_gate/1, Outside).
+
+-spec is_with_peer(holt_nif:child() | none | holt_nif:invalid()) -> boolean().
+is_with_peer({present, Value, _, _, _, _, _}) ->
+    {State, _} = holt_child:decode(Value),
+    move_phase(holt_child:move(State)) =/= unplaced;
+is_with_peer(_OwnOrLost) ->
+    false.
 
 %% @doc Returns the member that has a keeper for a child of which this member has no record.  A
 %% child gets its record when its first start returns, but its names are visible before that.

@@ -7,6 +7,9 @@ defmodule Holt.DeliveryPropertyTest do
     * A call that has returned was handled.
     * In a scenario without a crash, no call fails and no cast is lost.
 
+  Each scenario has a deploy whose new node boots slowly, and at first fails the starts of rooms.
+  Each room has a player, whose calls get their replies from later casts.
+
   `SEED` is the first seed, and `SCENARIOS` their number. Even seeds include crashes.
   """
   use ExUnit.Case
@@ -16,8 +19,9 @@ defmodule Holt.DeliveryPropertyTest do
   @moduletag timeout: :infinity
 
   @singleton :"#{Lab.Sink}.singleton"
-  @kinds [name: 4, child: 2, via: 2, below: 2, entity: 4, singleton: 1]
+  @kinds [name: 4, child: 2, via: 2, below: 2, room: 2, entity: 4, singleton: 1]
   @targets for {kind, count} <- @kinds, n <- 1..count, do: {kind, n}
+  @rooms for {:room, _} = key <- @targets, do: key
 
   test "each request is handled at most once and in order, and a graceful event loses none" do
     # The first node runs the ledger and most senders, and is never stopped.
@@ -44,7 +48,10 @@ defmodule Holt.DeliveryPropertyTest do
         {key, {seed, n}, Test.call(front, :erlang, :spawn, [Senders, :run, arguments])}
       end
 
+    players = for key <- @rooms, do: Test.call(front, :erlang, :spawn, [Senders, :play, [key]])
     {bursts, world} = Enum.flat_map_reduce(events, world, &happen(&1, &2, seed))
+    plays = Enum.flat_map(players, &Lab.results/1)
+    assert Enum.uniq(plays) == [:ok] or crashes != [], "seed #{seed}: #{inspect(plays)}"
     streams = for {key, sender, pid} <- clients, do: {key, sender, Lab.results(pid)}
     for stream <- streams ++ bursts, do: check(stream, crashes == [], world, seed)
     world
@@ -68,13 +75,24 @@ defmodule Holt.DeliveryPropertyTest do
     {[], add_node(world)}
   end
 
-  # The node stops with casts of its own in the queue.
-  defp happen(:stop_node, world, seed) do
+  # The node stops with rooms, and with casts of its own in the queue, while the next one boots.
+  defp happen(:stop_node, %{front: front} = world, seed) do
     {node, world} = pick_node(world)
+    Lab.all(front, {Senders, :move}, for(key <- @rooms, do: [key, node]))
+    members = fn -> Test.call(front, :holt_nif, :members, [Lab.Unique]) end
+    before = members.()
+    boot = Task.async(fn -> start_node(world, [Lab.Room.slow_boot()], database: :late) end)
+    Lab.await(fn -> members.() -- before != [] end)
+
     keys = Enum.filter(@targets, &Senders.takes_casts?/1)
     bursts = Test.call(node, Senders, :burst, [keys, {seed, :burst}, 200])
     :ok = Test.shutdown(node)
-    {bursts, add_node(world)}
+    new = Task.await(boot, :infinity)
+    world = join(world, new)
+
+    Test.call(new, :timer, :apply_after, [500, Application, :delete_env, [:lab, :database]])
+    Lab.all(front, {Senders, :move}, for(key <- @rooms, do: [key, new]))
+    {bursts, world}
   end
 
   defp pick_node(%{front: front, others: others} = world) do
@@ -83,8 +101,14 @@ defmodule Holt.DeliveryPropertyTest do
     {node, %{world | others: others -- [node]}}
   end
 
-  defp add_node(%{cluster: cluster, front: front, ledger: ledger, others: others} = world) do
-    node = Test.add_node(cluster, children: Senders.tree() ++ [Senders.singleton(ledger)])
+  defp add_node(world), do: join(world, start_node(world, [], []))
+
+  defp start_node(%{cluster: cluster, ledger: ledger}, last, settings) do
+    children = Senders.tree() ++ [Senders.singleton(ledger) | last]
+    Test.add_node(cluster, children: children, env: [holt: [default: true], lab: settings])
+  end
+
+  defp join(%{front: front, others: others} = world, node) do
     Test.call(node, :logger, :set_primary_config, [:level, :none])
     instances = [:holt_default, Lab.Names, Lab.Unique, Lab.Journal, @singleton]
     Lab.ready([front, node | others], instances)

@@ -57,7 +57,7 @@ defmodule Lab.ByVia do
     send_all(via, later)
   end
 
-  defp couriers do
+  def couriers do
     courier = {:initial_call, {:holt_outbox, :courier, 3}}
     Enum.filter(Process.list(), &(Process.info(&1, :initial_call) == courier))
   end

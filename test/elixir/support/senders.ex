@@ -4,7 +4,7 @@ defmodule Lab.Senders do
   Sends numbered requests to each kind of target. A target is `{kind, n}`, and an item is
   `{sender, number}`. An entity keeps its items, and any other target writes them to the ledger.
   """
-  alias Lab.{Journal, Ledger, Sink}
+  alias Lab.{Journal, Ledger, Room, Sink}
 
   @wait_ms 60_000
 
@@ -24,6 +24,11 @@ defmodule Lab.Senders do
   def start({:name, _} = key, ledger) do
     start = {Sink, :start_link, [[key: key, ledger: ledger]]}
     {:ok, _} = Holt.register(key, start, restart: :permanent)
+  end
+
+  def start({:room, _} = key, ledger) do
+    spec = Room.spec(key: key, ledger: ledger, in_init: {Room, :load, []})
+    {:ok, _} = Holt.Supervisor.start_child(Lab.Unique, spec)
   end
 
   def start({kind, _} = key, ledger) when kind in [:child, :via, :below] do
@@ -63,6 +68,26 @@ defmodule Lab.Senders do
   def move({:entity, _} = key, _node), do: Journal.stop(key)
   def move({:singleton, _}, node), do: Holt.Supervisor.move(:"#{Sink}.singleton", Sink, node)
   def move(key, node), do: Holt.Supervisor.move(Lab.Unique, key, node)
+
+  @doc "Makes calls that a cast completes, until `Lab.results/1` asks for their results."
+  def play(key, results \\ []) do
+    player = Task.async(Lab, :attempt, [__MODULE__, :call, [key, :await]])
+    results = [wake_until_done(key, player) | results]
+
+    receive do
+      {:stop, to} -> send(to, {self(), results})
+    after
+      0 -> play(key, results)
+    end
+  end
+
+  # The cast comes late enough to find the gate of a move closed.
+  defp wake_until_done(key, player) do
+    case Task.yield(player, 150) do
+      {:ok, result} -> result
+      nil -> cast(key, {:wake, :ok}) && wake_until_done(key, player)
+    end
+  end
 
   def kill(key), do: with(pid when is_pid(pid) <- whereis(key), do: Process.exit(pid, :kill))
 

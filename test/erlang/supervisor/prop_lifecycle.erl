@@ -189,6 +189,11 @@ perform({offer, _, _, _}, World) ->
 perform({close, _}, #world{is_alive = true} = World) ->
     Closing = owe(gate, [closed], World#world{is_closed = true}),
     pick([Closing, owe(callers, [calls_open], Closing)]);
+%% Casts reach only a process whose state nobody has taken or asked for.
+perform({admit_casts, 0}, #world{is_closed = true} = World) ->
+    World;
+perform({admit_casts, _}, #world{is_closed = true, state = none} = World) ->
+    owe(callers, [cast_admitted], World);
 perform({claim, Profile, _}, #world{is_alive = true, is_closed = true} = World) ->
     Asked = maps:remove(probe, Profile),
     case pick([taken, Asked, Asked#{stays := true}, Asked#{stays := true, ask := false}]) of

@@ -1,8 +1,8 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc The marks of the nodes that run tasks, in the place of holt_task_hosts, and the rules about
 %% the poller of an idle node that is connected to none of them.  It only says what it would wake;
-%% the fault `second_copy' takes rows.  If it has the pollers' lease, then the task's own node has to
-%% wake what it leaves alone, and nothing else.
+%% the fault `second_copy' takes rows.  If it has the pollers' lease, then the task's own node has
+%% to wake what it leaves alone, and nothing else.
 -module(holt_sim_marks).
 
 -export([runs/2]).

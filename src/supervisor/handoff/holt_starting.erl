@@ -1,0 +1,186 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Keeps requests out of the mailbox of a child's successor until its `init' has returned.
+%%
+%% An OTP process takes its via name before `init'.  If that start fails, the messages in its
+%% mailbox are lost.  The start itself announces nothing, so it waits for no peer.  Instead, a
+%% sender looks at the holder of a name before its first request:
+%%
+%% <ol>
+%% <li>A process of this node shows whether a keeper is waiting for its `init'.</li>
+%% <li>A process of another node has started if a record lists it, or if no record lists the name as
+%%     that of the child's own process.</li>
+%% <li>Otherwise its node is asked, since any process may have taken a child's name.</li>
+%% </ol>
+%%
+%% A process that has started stays so.  A table therefore remembers it, and is only cleared to
+%% bound its size.  A child's first start is not waited for: if that fails, no successor follows.
+-module(holt_starting).
+
+-export([new_table/0, sweep/0, is_known/1, look/3, ask/2]).
+%% For other nodes
+-export([state/3]).
+
+-export_type([doubt/0]).
+
+-type name() :: {Registry :: atom(), Key :: term()}.
+%% A process that may be in its `init', and its child if this node knows that.
+-type doubt() :: {pid(), name(), [{Supervisor :: atom(), Id :: term()}]}.
+
+%% @doc Creates the table for the calling process.  Each request reads it, so its name is not looked
+%% up.
+-spec new_table() -> ok.
+new_table() ->
+    Table = ets:new(?MODULE, [public, {read_concurrency, true}, {write_concurrency, true}]),
+    persistent_term:put(?MODULE, Table).
+
+-spec sweep() -> ok.
+sweep() ->
+    true = ets:delete_all_objects(persistent_term:get(?MODULE)),
+    ok.
+
+%% @doc Returns true only if a process has started, or the application is stopped.
+-spec is_known(pid()) -> boolean().
+is_known(Pid) ->
+    try
+        ets:member(persistent_term:get(?MODULE), Pid)
+    catch
+        error:badarg -> true
+    end.
+
+-spec note(pid()) -> started.
+note(Pid) ->
+    try ets:insert(persistent_term:get(?MODULE), {Pid}) of
+        true -> started
+    catch
+        error:badarg -> started
+    end.
+
+%% @doc Judges the holder of a name without asking another node.  `LacksRecords': the name is known
+%% to belong to a supervisor that does not run here.
+-spec look(pid(), name(), LacksRecords :: boolean()) -> started | {doubtful, doubt()}.
+look(Pid, Name, _LacksRecords) when node(Pid) =:= node() ->
+    case successor(Pid) of
+        {Sup, Id, Keeper} -> look_at_successor(Keeper, {Pid, Name, [{Sup, Id}]});
+        none -> look_at_other(Pid, Name)
+    end;
+look(Pid, {Registry, Key} = Name, LacksRecords) ->
+    Hash = holt_child:name_hash(Registry, Key),
+    case look_at_records(holt_child_instances:list(supervising), Pid, Hash) of
+        started ->
+            note(Pid);
+        {replaces, Children} ->
+            {doubtful, {Pid, Name, Children}};
+        unlisted ->
+            %% A move shows on every node, also on one without the supervisor.
+            case LacksRecords orelse holt_marks:moved_holder(Registry, Key) =/= [] of
+                true -> {doubtful, {Pid, Name, []}};
+                false -> note(Pid)
+            end
+    end.
+
+%% The child itself and the other processes of its start do not wait: the start may depend on them.
+-spec look_at_successor(Keeper :: pid(), doubt()) -> started | {doubtful, doubt()}.
+look_at_successor(Keeper, Doubt) ->
+    case holt_lineage:child_of(self()) of
+        #{keeper := Keeper} -> started;
+        _Outside -> {doubtful, Doubt}
+    end.
+
+%% Its `init' may have failed since the caller has looked it up.
+-spec look_at_other(pid(), name()) -> started | {doubtful, doubt()}.
+look_at_other(Pid, {Registry, Key} = Name) ->
+    case by_name(Pid, Registry, Key) of
+        started -> note(Pid);
+        starting -> {doubtful, {Pid, Name, []}}
+    end.
+
+-spec look_at_records(Supervisors :: [atom()], pid(), holt_child:name_hash()) ->
+    started | {replaces, [{Supervisor :: atom(), Id :: term()}, ...]} | unlisted.
+look_at_records([], _Pid, _Hash) ->
+    unlisted;
+look_at_records([Sup | Others], Pid, Hash) ->
+    Records = [
+        {Id, State, lists:member(Hash, holt_child:own_names(Child))}
+     || Id <- holders(Sup, Hash), {_Owner, State, Child} <- [holt_child:read(Sup, Id)]
+    ],
+    case {Records, lists:keymember(Pid, 2, Records), [{Sup, Id} || {Id, _, true} <- Records]} of
+        {[], _, _} -> look_at_records(Others, Pid, Hash);
+        {_, true, _} -> started;
+        {_, false, []} -> started;
+        {_, false, Children} -> {replaces, Children}
+    end.
+
+-spec holders(Supervisor :: atom(), holt_child:name_hash()) -> [Id :: term()].
+holders(Sup, Hash) ->
+    case holt_nif:children_count(Sup) of
+        {Known, _Here} when is_integer(Known), Known > 0 -> holt_reservations:holders(Sup, Hash);
+        _EmptyOrStopped -> []
+    end.
+
+%% @doc Asks the node of a process.  `starting': its record or its name will change.  `unknown': the
+%% node has not answered.  A daemon, a node before 0.10.0 and one that is not connected cannot be
+%% asked, so their processes count as started.
+-spec ask(doubt(), holt_remote:timeout_ms()) -> started | starting | unknown.
+ask({Pid, {Registry, Key}, _Children}, _Ms) when node(Pid) =:= node() ->
+    conclude({ok, state(Pid, Registry, Key)}, Pid);
+ask({Pid, {Registry, Key}, _Children}, Ms) ->
+    case holt_release:is_surely_before(node(Pid), 10) of
+        true ->
+            note(Pid);
+        false ->
+            Call = {node(Pid), ?MODULE, state, [Pid, Registry, Key]},
+            conclude(hd(holt_remote:multicall([Call], Ms)), Pid)
+    end.
+
+-spec conclude(holt_remote:answer(), pid()) -> started | starting | unknown.
+conclude({ok, starting}, _Pid) -> starting;
+conclude({error, timeout}, _Pid) -> unknown;
+conclude(_StartedOrUnaskable, Pid) -> note(Pid).
+
+%% @doc Returns `starting' for a successor that is in its `init', and for a process that no longer
+%% has the name.  One whose `init' fails loses that before its keeper goes on, so it is read last.
+-spec state(pid(), Registry :: atom(), Key :: term()) -> started | starting.
+state(Pid, Registry, Key) ->
+    case is_process_alive(Pid) andalso successor(Pid) of
+        none -> by_name(Pid, Registry, Key);
+        _DeadOrInInit -> starting
+    end.
+
+%% A process may be the holder only on the asking node, as in a conflict or a netsplit.
+-spec by_name(pid(), Registry :: atom(), Key :: term()) -> started | starting.
+by_name(Pid, Registry, Key) ->
+    case holt_nif:entries(Registry, Key, Pid) =/= [] andalso is_process_alive(Pid) of
+        true -> started;
+        false -> starting
+    end.
+
+%% Returns the child that has a record, and whose keeper waits for the `init' of this process.
+-spec successor(pid()) -> {Supervisor :: atom(), Id :: term(), Keeper :: pid()} | none.
+successor(Pid) ->
+    case awaits_init(process_info(Pid, parent)) andalso holt_lineage:child_of(Pid) of
+        #{role := starting, supervisor := Sup, id := Id, keeper := Keeper} ->
+            case holt_nif:child_get(Sup, Id) of
+                none -> none;
+                _Record -> {Sup, Id, Keeper}
+            end;
+        _Other ->
+            none
+    end.
+
+%% A start function may go on after `init', and have any other process call the child.
+-spec awaits_init({parent, pid() | undefined} | undefined) -> boolean().
+awaits_init({parent, Parent}) when node(Parent) =:= node() ->
+    case process_info(Parent, [initial_call, current_stacktrace]) of
+        [{_, {holt_keeper, init, 3}}, {_, Stack}] -> lists:any(fun is_synchronous_start/1, Stack);
+        _NoKeeper -> false
+    end;
+awaits_init(_NoLocalParent) ->
+    false.
+
+-spec is_synchronous_start(Frame :: tuple()) -> boolean().
+is_synchronous_start({proc_lib, Function, _Arity, _Location}) ->
+    Starts = [start, start_link, start_monitor, sync_start, sync_start_link, sync_start_monitor],
+    lists:member(Function, Starts);
+is_synchronous_start(_Frame) ->
+    false.

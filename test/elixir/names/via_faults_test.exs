@@ -1,0 +1,229 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.ViaFaultsTest do
+  @moduledoc "Requests by via tuple that meet failing starts, deferred replies and the last stop."
+  use ExUnit.Case
+  import Lab.ByVia, only: [via: 1]
+  alias Holt.Test
+  alias Lab.{ByVia, Delivery, Ledger, Room}
+
+  @moduletag timeout: 120_000
+
+  setup context do
+    tree = ByVia.tree(%{distribution: :local, handoff_ms: Map.get(context, :handoff_ms, 60_000)})
+    nodes = Lab.Shared.start(children: tree, default: false)
+    [a, b] = Lab.ready(nodes, [Lab.Names, Lab.Other, Lab.Unique])
+    for node <- nodes, do: :ok = Test.call(node, :logger, :set_primary_config, [:level, :none])
+    %{a: a, b: b, book: Lab.book(b), ledger: Test.call(b, Ledger, :start, [])}
+  end
+
+  describe "a start that fails" do
+    test "loses no request of either node", %{a: a, b: b, book: book} = context do
+      start(a, context, in_init: {Room, :hold_on, [b, book]})
+      Test.call(b, :erlang, :spawn, [Holt.Supervisor, :move, [Lab.Unique, :room, b]])
+      await_held(context, 1)
+
+      for {node, numbers} <- [{a, 1..5}, {b, 6..10}] do
+        for n <- numbers, do: :ok = Test.call(node, Holt, :cast, [via(:room), {:add, n}])
+        sender = spawn_call(node, book, {:add, node})
+        Lab.await(fn -> Test.call(node, Delivery, :is_asleep, [sender]) end)
+      end
+
+      # A plain message reaches the `init` that waits for it.
+      :ok = Test.call(a, Holt, :send, [via(:room), :fail])
+      await_held(context, 2)
+      :ok = Test.call(b, Holt, :send, [via(:room), :go])
+
+      Lab.await(fn -> length(handled(context)) == 12 end)
+      assert Enum.sort(handled(context)) == Enum.sort(Enum.to_list(1..10) ++ [a, b])
+      Lab.await(fn -> results(book) == [:ok, :ok] end)
+    end
+
+    test "loses no request of a node whose supervisor has stopped", %{a: a, b: b} = context do
+      start(a, context, in_init: {Room, :hold_on, [b, context.book]})
+      :ok = Test.call(a, Supervisor, :terminate_child, [:holt_test_app, Lab.Unique])
+      first = await_held(context, 1)
+
+      sender = Test.call(a, :erlang, :spawn, [ByVia, :send_and_call, [via(:room), 2..5]])
+      Lab.await(fn -> Test.call(a, Delivery, :is_asleep, [sender]) end)
+      Test.call(b, :erlang, :send, [first, :fail])
+      Test.call(b, :erlang, :send, [await_held(context, 2), :go])
+      Lab.await(fn -> handled(context) == [2, 3, 4, 5, :last] end)
+    end
+
+    test "holds back no request that the start needs", %{a: a, b: b} = context do
+      {:ok, agent} = Test.call(b, Agent, :start, [Map, :new, []])
+      own_cast = {Holt, :cast, [via(:room), {:add, :own}]}
+      pid = start(a, context, in_init: own_cast, after_init: {Room, :call_by, [agent, :room]})
+      Test.call(a, Process, :exit, [pid, :kill])
+      Lab.await(fn -> handled(context) == [:own, :set_up, :own, :set_up] end)
+    end
+
+    test "holds back no request to a process below the child", %{a: a, b: b} = context do
+      options = [key: :room, ledger: context.ledger, in_init: {Room, :hold_on, [b, context.book]}]
+      spec = %{id: :tree, start: {Room, :start_tree, [options]}, type: :supervisor}
+      {:ok, _} = Test.call(a, Holt.Supervisor, :start_child, [Lab.Unique, spec])
+      Test.call(b, :erlang, :spawn, [Holt.Supervisor, :move, [Lab.Unique, :tree, b]])
+      pid = await_held(context, 1)
+
+      for node <- [a, b], do: :ok = Test.call(node, Holt, :cast, [via(:room), {:add, node}])
+      await_mailbox(pid, 2)
+      Test.call(b, :erlang, :send, [pid, :go])
+    end
+
+    test "holds back no request to another process that has the name", %{a: a, b: b} = context do
+      pid = start(a, context, [])
+      :ok = Test.call(a, Holt.Registry, :unregister, [Lab.Names, :room])
+      Lab.await(fn -> Test.call(b, GenServer, :whereis, [via(:room)]) == nil end)
+      options = [key: :room, ledger: context.ledger]
+      other = Test.call(a, ByVia, :unlinked, [Room, :start_link, [options]])
+      Lab.await(fn -> Test.call(b, GenServer, :whereis, [via(:room)]) == other end)
+
+      assert Test.call(b, ByVia, :send_and_call, [via(:room), 2..3]) == :ok
+      assert handled(context) == [2, 3, :last]
+      assert Test.call(a, Process, :alive?, [pid])
+    end
+  end
+
+  describe "a child that waits to reply" do
+    test "gets casts and messages in a stop, and no new call", %{a: a, b: b} = context do
+      old = start(a, context, [])
+      close_with_open_call(context, old)
+      spectator = spawn_call(b, context.book, {:add, :call})
+      Lab.await(fn -> Test.call(b, Delivery, :is_asleep, [spectator]) end)
+
+      for node <- [a, b], do: Test.call(node, ByVia, :send_all, [via(:room), 1..2])
+      Lab.await(fn -> Enum.sort(handled(context)) == [1, 1, 2, 2] end)
+      assert Test.call(a, Process, :alive?, [old])
+
+      :ok = Test.call(b, Holt, :cast, [via(:room), {:wake, :woken}])
+      Lab.await(fn -> results(context.book) == [:woken, :ok] end)
+      assert node(Test.call(b, GenServer, :whereis, [via(:room)])) == b
+    end
+
+    @tag handoff_ms: 1000, extended: true
+    test "loses no cast of a backlog if the reply never comes", %{a: a, b: b} = context do
+      spec = Map.put(Room.spec(key: :room, ledger: context.ledger), :shutdown, 1000)
+      {:ok, old} = Test.call(a, Holt.Supervisor, :start_child, [Lab.Unique, spec])
+      close_with_open_call(context, old)
+      casts = for n <- 1..10, do: {via(:room), {:add, n, 300}}
+      Test.call(b, Delivery, :cast_all, [Holt, casts])
+      Lab.await(fn -> handled(context) == Enum.to_list(1..10) end)
+    end
+  end
+
+  test "the supervisor's call stays behind the caller's casts", %{a: a, b: b} = context do
+    start(a, context, in_init: {Room, :hold_on, [b, context.book]})
+    Test.call(b, :erlang, :spawn, [Holt.Supervisor, :move, [Lab.Unique, :room, b]])
+    pid = await_held(context, 1)
+    own_book = Lab.book(a)
+    sender = Test.call(a, :erlang, :spawn, [Room, :cast_and_call, [:room, own_book]])
+    Lab.await(fn -> :has_cast in Lab.notes(own_book) end)
+
+    # The cast stays in its queue while the child is back.
+    [courier] = Test.call(a, ByVia, :couriers, [])
+    holder = Test.call(a, :erlang, :spawn, [ByVia, :suspend, [courier, own_book]])
+    Lab.await(fn -> {:held, holder} in Lab.notes(own_book) end)
+    Test.call(b, :erlang, :send, [pid, :go])
+    assert Test.call(a, Holt, :call, [via(:room), :waiting, 60_000]) == 0
+
+    Test.call(a, :erlang, :send, [sender, :go])
+    Lab.await(fn -> Test.call(a, Delivery, :is_asleep, [sender]) or handled(context) != [] end)
+    Test.call(a, :erlang, :send, [holder, :go])
+    Lab.await(fn -> length(handled(context)) == 2 end)
+    assert handled(context) == [:cast, :call]
+  end
+
+  test "the last stop drops a cast to a stopped child at once", %{a: a, b: b} = context do
+    for app <- [:holt_test_app, :holt], do: :ok = Test.call(a, Application, :stop, [app])
+    Lab.await(fn -> not Test.call(b, :holt_gate, :has_gate, [a]) end)
+    start(b, context, key: :lobby)
+    start(b, context, in_terminate: {Room, :cast_when_gone, [:lobby]})
+    Lab.record_logs(b, context.book)
+    :ok = Test.call(b, :logger, :set_primary_config, [:level, :warning])
+    Test.call(b, Delivery, :note_results, [{:holt_outbox_drain, :step, 3}, context.book])
+
+    :ok = Test.call(b, Supervisor, :terminate_child, [:holt_test_app, Lab.Unique])
+    Lab.await(fn -> results(context.book) != [] end)
+    assert results(context.book) == [:empty]
+    assert Lab.logs(context.book, ~r/lobby.* 1 messages to it are dropped/) == [b]
+  end
+
+  describe "other addresses" do
+    test "a pid goes to the plain function", %{a: a, b: b} = context do
+      pid = start(a, context, [])
+      for node <- [a, b], do: :ok = Test.call(node, ByVia, :send_and_call, [pid, 1..2])
+      assert handled(context) == [1, 2, :last, 1, 2, :last]
+      :ok = Test.call(a, Holt.Supervisor, :terminate_child, [Lab.Unique, :room])
+      assert Test.call(b, Lab, :attempt, [Holt, :call, [pid, :x]]) == {:exit, :noproc}
+      assert Test.call(b, ByVia, :message, [Holt, :call, [:name, :x]]) =~ "GenServer.call/3"
+    end
+
+    test "those of OTP are unknown names, with a warning", %{a: a, b: b, book: book} = context do
+      :ok = Test.call(b, Application, :stop, [:holt_test_app])
+      :ok = Test.call(b, Application, :stop, [:holt])
+      :ok = Test.call(b, Application, :put_env, [:holt, :default, true])
+      :ok = Test.call(b, Application, :start, [:holt])
+      Lab.record_logs(b, book)
+      :ok = Test.call(b, :logger, :set_primary_config, [:level, :warning])
+      sink = &[key: :room, ledger: context.ledger, name: &1]
+
+      for name <- [:local, {:global, :everywhere}] do
+        Test.call(b, ByVia, :unlinked, [Lab.Sink, :start_link, [sink.(name)]])
+        assert Test.call(b, Lab, :attempt, [Holt, :call, [name, :x]]) == {:exit, :noproc}
+      end
+
+      for name <- [{:far, a}, :unused, {:global, :unused}, {:far, :unconnected@host}],
+          do: :ok = Test.call(b, Holt, :cast, [name, {:add, 0}])
+
+      # A holt name comes first, and is no mistake.
+      for name <- [:local, book] do
+        {:ok, _} = Test.call(b, Holt, :register, [name, {Lab.Sink, :start_link, [sink.(nil)]}, []])
+        assert Test.call(b, Holt, :call, [name, {:add, name}]) == :ok
+      end
+
+      assert handled(context) == [:local, book]
+      assert Lab.logs(book, ~r/no process has the holt name .* GenServer.call\/3/) == [b, b]
+      assert Lab.logs(book, ~r/no process has the holt name .* GenServer.cast\/2/) == [b]
+    end
+  end
+
+  defp start(node, context, options) do
+    spec = Room.spec(Keyword.merge([key: :room, ledger: context.ledger], options))
+    {:ok, pid} = Test.call(node, Holt.Supervisor, :start_child, [Lab.Unique, spec])
+    pid
+  end
+
+  defp spawn_call(node, book, request) do
+    call = [book, Holt, :call, [via(:room), request, :infinity]]
+    Test.call(node, :erlang, :spawn, [Lab, :note, call])
+  end
+
+  defp close_with_open_call(%{a: a, b: b, book: book}, pid) do
+    Lab.await(fn -> Test.call(b, GenServer, :whereis, [via(:room)]) == pid end)
+    spawn_call(b, book, :await)
+    Lab.await(fn -> Test.call(a, GenServer, :call, [pid, :waiting]) == 1 end)
+    Test.call(a, :erlang, :spawn, [Supervisor, :terminate_child, [:holt_test_app, Lab.Unique]])
+    Lab.await(fn -> Enum.all?([a, b], &Test.call(&1, :holt_gate, :is_closed, [pid])) end)
+  end
+
+  # Returns the process of this start, once both nodes show its name.
+  defp await_held(%{a: a, b: b, book: book}, number) do
+    held = fn -> for {:held, pid} <- Lab.notes(book), do: pid end
+    Lab.await(fn -> length(held.()) == number end)
+    pid = List.last(held.())
+
+    Lab.await(fn ->
+      Enum.all?([a, b], &(Test.call(&1, GenServer, :whereis, [via(:room)]) == pid))
+    end)
+
+    pid
+  end
+
+  defp await_mailbox(pid, count) do
+    length = fn -> Test.call(node(pid), Process, :info, [pid, :message_queue_len]) end
+    Lab.await(fn -> length.() == {:message_queue_len, count} end)
+  end
+
+  defp results(book), do: for({:result, result} <- Lab.notes(book), do: result)
+  defp handled(%{b: b, ledger: ledger}), do: Test.call(b, Ledger, :read, [ledger, :room])
+end
