@@ -78,7 +78,7 @@ defmodule Holt.DeliveryPropertyTest do
   # The node stops with rooms, and with casts of its own in the queue, while the next one boots.
   defp happen(:stop_node, %{front: front} = world, seed) do
     {node, world} = pick_node(world)
-    Lab.all(front, {Senders, :move}, for(key <- @rooms, do: [key, node]))
+    for key <- @rooms, do: Lab.await(fn -> moved?(front, key, node) end)
     members = fn -> Test.call(front, :holt_nif, :members, [Lab.Unique]) end
     before = members.()
     boot = Task.async(fn -> start_node(world, [Lab.Room.slow_boot()], database: :late) end)
@@ -94,6 +94,9 @@ defmodule Holt.DeliveryPropertyTest do
     Lab.all(front, {Senders, :move}, for(key <- @rooms, do: [key, new]))
     {bursts, world}
   end
+
+  defp moved?(front, key, node),
+    do: match?({:ok, pid} when node(pid) == node, Test.call(front, Senders, :move, [key, node]))
 
   defp pick_node(%{front: front, others: others} = world) do
     node = Enum.random(others)

@@ -58,6 +58,7 @@ defmodule Holt.ViaFaultsTest do
       Lab.await(fn -> handled(context) == [:own, :set_up, :own, :set_up] end)
     end
 
+    @tag :extended
     test "holds back no request to a process below the child", %{a: a, b: b} = context do
       options = [key: :room, ledger: context.ledger, in_init: {Room, :hold_on, [b, context.book]}]
       spec = %{id: :tree, start: {Room, :start_tree, [options]}, type: :supervisor}
@@ -70,6 +71,7 @@ defmodule Holt.ViaFaultsTest do
       Test.call(b, :erlang, :send, [pid, :go])
     end
 
+    @tag :extended
     test "holds back no request to another process that has the name", %{a: a, b: b} = context do
       pid = start(a, context, [])
       :ok = Test.call(a, Holt.Registry, :unregister, [Lab.Names, :room])
@@ -100,6 +102,24 @@ defmodule Holt.ViaFaultsTest do
       assert node(Test.call(b, GenServer, :whereis, [via(:room)])) == b
     end
 
+    @tag :extended
+    test "gets them as a singleton with a lease too", %{a: a, book: book} = context do
+      path = Path.join(System.tmp_dir!(), "holt-lease-#{System.pid()}.db")
+      on_exit(fn -> Enum.each(Path.wildcard(path <> "*"), &File.rm/1) end)
+      child = Map.put(Room.spec(key: :room, ledger: context.ledger), :shutdown, 60_000)
+      options = [child: child, store: :holt_ct_sqlite.store(path)]
+      tree = Test.call(a, ByVia, :unlinked, [Holt.Singleton, :start_link, [options]])
+      {:ok, pid} = Test.call(a, Holt.Singleton, :await, [:room, 60_000])
+      call = [book, Holt.Singleton, :call, [:room, :await, :infinity]]
+      Test.call(a, :erlang, :spawn, [Lab, :note, call])
+      Lab.await(fn -> Test.call(a, GenServer, :call, [pid, :waiting]) == 1 end)
+
+      Test.call(a, :erlang, :spawn, [GenServer, :stop, [tree]])
+      Lab.await(fn -> Test.call(a, :holt_gate, :is_closed, [pid]) end)
+      :ok = Test.call(a, Holt.Singleton, :cast, [:room, {:wake, :woken}])
+      Lab.await(fn -> results(book) == [:woken] end)
+    end
+
     @tag handoff_ms: 1000, extended: true
     test "loses no cast of a backlog if the reply never comes", %{a: a, b: b} = context do
       spec = Map.put(Room.spec(key: :room, ledger: context.ledger), :shutdown, 1000)
@@ -112,9 +132,10 @@ defmodule Holt.ViaFaultsTest do
   end
 
   test "the supervisor's call stays behind the caller's casts", %{a: a, b: b} = context do
-    start(a, context, in_init: {Room, :hold_on, [b, context.book]})
+    {:ok, _} = Test.call(a, ByVia, :start, [:room, context.ledger, [held_on: {b, context.book}]])
     Test.call(b, :erlang, :spawn, [Holt.Supervisor, :move, [Lab.Unique, :room, b]])
-    pid = await_held(context, 1)
+    Lab.await(fn -> List.keymember?(Lab.notes(context.book), :held, 0) end)
+    Lab.await(fn -> Test.call(a, GenServer, :whereis, [via(:room)]) == nil end)
     own_book = Lab.book(a)
     sender = Test.call(a, :erlang, :spawn, [Room, :cast_and_call, [:room, own_book]])
     Lab.await(fn -> :has_cast in Lab.notes(own_book) end)
@@ -123,14 +144,14 @@ defmodule Holt.ViaFaultsTest do
     [courier] = Test.call(a, ByVia, :couriers, [])
     holder = Test.call(a, :erlang, :spawn, [ByVia, :suspend, [courier, own_book]])
     Lab.await(fn -> {:held, holder} in Lab.notes(own_book) end)
-    Test.call(b, :erlang, :send, [pid, :go])
-    assert Test.call(a, Holt, :call, [via(:room), :waiting, 60_000]) == 0
+    Test.call(b, :erlang, :send, [Lab.notes(context.book)[:held], :go])
+    assert Test.call(a, Holt, :call, [via(:room), {:add, :other}, 60_000]) == :ok
 
     Test.call(a, :erlang, :send, [sender, :go])
-    Lab.await(fn -> Test.call(a, Delivery, :is_asleep, [sender]) or handled(context) != [] end)
+    Lab.await(fn -> Test.call(a, Delivery, :is_asleep, [sender]) or :call in handled(context) end)
     Test.call(a, :erlang, :send, [holder, :go])
-    Lab.await(fn -> length(handled(context)) == 2 end)
-    assert handled(context) == [:cast, :call]
+    Lab.await(fn -> length(handled(context)) == 3 end)
+    assert handled(context) == [:other, :cast, :call]
   end
 
   test "the last stop drops a cast to a stopped child at once", %{a: a, b: b} = context do
@@ -158,6 +179,7 @@ defmodule Holt.ViaFaultsTest do
       assert Test.call(b, ByVia, :message, [Holt, :call, [:name, :x]]) =~ "GenServer.call/3"
     end
 
+    @tag :extended
     test "those of OTP are unknown names, with a warning", %{a: a, b: b, book: book} = context do
       :ok = Test.call(b, Application, :stop, [:holt_test_app])
       :ok = Test.call(b, Application, :stop, [:holt])
