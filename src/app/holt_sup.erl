@@ -45,6 +45,7 @@ init(Sources) ->
     ok = holt_entity_stuck:new_table(),
     ok = holt_sandbox_work:new_table(),
     ok = holt_heartbeat:new_table(),
+    ok = holt_boot:new_table(),
     Heartbeat = #{
         id => holt_heartbeat,
         start => {holt_heartbeat, start_link, [fun ?MODULE:recover_from_pause/0]}
@@ -58,7 +59,7 @@ init(Sources) ->
     Publishers = holt_publisher:child_specs(),
     Upkeep = [
         #{id => M, start => {M, start_link, []}}
-     || M <- [holt_packer, holt_telemetry_timer, holt_singleton_sweeper, holt_problems]
+     || M <- [holt_packer, holt_telemetry_timer, holt_singleton_sweeper, holt_problems, holt_boot]
     ],
     %% It stops last, and then logs what it holds.
     Log = #{id => holt_log_merge, start => {holt_log_merge, start_link, []}},

@@ -11,9 +11,8 @@
 %% The pause after a change, and before another look at a child that is out of date.
 -define(PAUSE_MS, 200).
 -define(AGAIN_MS, 1000).
--define(ASK_MS, 5000).
 
--type listed() :: {Id :: term(), holt_child:child()}.
+-type listed() :: holt_listing:listed().
 
 %% @doc Starts the process, which ends with the root.  The scheduler sends it `members', and the
 %% keeper of a static child `{static, Id}', so it reads all records only once.
@@ -58,16 +57,17 @@ loop(Name, Ids, Logged, Ms) ->
 -spec review(atom(), Ids, Logged :: Ids) -> {Ids, [ok | again | {unlisted, Id :: term()}]} when
     Ids :: [term()].
 review(Name, Ids, Logged) ->
-    Own = listed_here(Name),
+    Own = holt_listing:of_member({Name, node()}),
     case static_children(Name, Ids, Own) of
         [] ->
             {[], []};
         Children ->
             ok = holt_orders:await_ready(Name),
+            IsOwn = fun({Id, _, Child}) -> holt_listing:is_listed(Id, Child, Own) end,
             Listed =
-                case lists:all(fun({Id, _, Child}) -> is_listed(Id, Child, Own) end, Children) of
+                case lists:all(IsOwn, Children) of
                     true -> Own;
-                    false -> Own ++ lists:flatmap(fun listed_by_peer/1, peers(Name))
+                    false -> Own ++ lists:flatmap(fun holt_listing:of_member/1, peers(Name))
                 end,
             Results = [review(Name, Child, Listed, Logged) || Child <- Children],
             {[Id || {Id, _, _} <- Children], Results}
@@ -77,7 +77,7 @@ review(Name, Ids, Logged) ->
     ok | again | {unlisted, Id :: term()}.
 review(Name, {Id, Owner, Child}, Listed, Logged) ->
     Versions = [Version || {Of, Version} <- Listed, Of =:= Id],
-    case {is_listed(Id, Child, Listed), Owner, Versions} of
+    case {holt_listing:is_listed(Id, Child, Listed), Owner, Versions} of
         {true, _, _} ->
             ok;
         {false, here, [New | _]} ->
@@ -92,10 +92,6 @@ review(Name, {Id, Owner, Child}, Listed, Logged) ->
         _ ->
             again
     end.
-
--spec is_listed(Id :: term(), holt_child:child(), [listed()]) -> boolean().
-is_listed(Id, Child, Listed) ->
-    lists:member({Id, maps:with([start, restart, shutdown, type, modules], Child)}, Listed).
 
 %% Members compare their specifications without the extra keys.
 -spec with_extra_keys(atom(), Id :: term(), holt_child:child()) -> holt_child:child().
@@ -155,16 +151,3 @@ peers(Name) ->
         Member =/= {Name, node()},
         holt_actor:can_host(Actor)
     ]).
-
--spec listed_here(Name :: atom()) -> [listed()].
-listed_here(Name) ->
-    #{children := Specs} = holt_children:config(Name),
-    [{Id, Child} || Spec <- Specs, {ok, Id, Child} <- [holt_child:new(Spec, #{ids => unique})]].
-
--spec listed_by_peer(holt_nif:member()) -> [listed()].
-listed_by_peer({Name, Node}) ->
-    #{children := Specs} = holt_remote:rpc(Node, holt_children, config, [Name], ?ASK_MS),
-    Parse = fun(Spec) ->
-        holt_remote:rpc(Node, holt_child, new, [Spec, #{ids => unique}], ?ASK_MS)
-    end,
-    [{Id, Child} || Spec <- Specs, {ok, Id, Child} <- [Parse(Spec)]].

@@ -11,14 +11,30 @@
 -export([launch/1]).
 -export([start/2, stop/1, init/1]).
 
-%% @doc Loads and starts the application with these children.
+%% A peer that the test has frozen or cut off does not answer.
+-define(PUBLISH_MS, 1000).
+
+%% @doc Loads and starts the application with these children.  Returns when the peers know that its
+%% boot has ended, so the test's first entities are placed on this node too.
 -spec launch([supervisor:child_spec()]) -> ok | {error, term()}.
 launch([]) ->
     ok;
 launch(Children) ->
     Keys = [{mod, {?MODULE, Children}}, {applications, [kernel, stdlib, holt]}],
     ok = application:load({application, ?MODULE, Keys}),
-    application:start(?MODULE).
+    case application:start(?MODULE) of
+        ok -> await_published(holt_deadline:new(?PUBLISH_MS));
+        {error, Reason} -> {error, Reason}
+    end.
+
+-spec await_published(holt_deadline:deadline()) -> ok.
+await_published(Deadline) ->
+    Await = fun(#{supervisor := Sup} = Config) ->
+        Try = fun() -> not holt_entity_host:lags_boot(Config) orelse again end,
+        _ = holt_deadline:poll(Try, Deadline, false),
+        holt_replica:barrier(Sup, holt_deadline:left(Deadline))
+    end,
+    lists:foreach(Await, holt_entity_config:hosted()).
 
 %% @private
 -spec start(application:start_type(), [supervisor:child_spec()]) -> {ok, pid()} | {error, term()}.

@@ -14,6 +14,10 @@
 %% A database counts only once it has passed {@link holt_store_check}.  A member with other rows
 %% than the cluster's is withheld even if it is the last.
 %%
+%% A member also publishes whether it is booting.  It then <em>stands by</em>, with a weight of 0,
+%% while a booted member takes entities.  It keeps its status, so the peers still synchronize with
+%% it and their saves wait for it, and it can take over at once.
+%%
 %% Entities start only while the <em>gate</em> is open, and it opens for one view of the members.
 %% After each change the host first synchronizes with its peers ({@link holt_entity_sync}).  Two
 %% members that are first for an id, each in its own view, therefore do not both start it: the later
@@ -28,12 +32,13 @@
 %%
 %% On a stopping node a member may `leave' before its turn ({@link holt_entity_overlap}).  It comes
 %% back if no peer takes entities any more, since the processes that have yet to stop may need them.
-%% It also does so when it is asked to `stay', for an entity that may run on no other member.
+%% It also does so when it is asked to `stay', for an entity that may run on no other member.  That
+%% ends a standby too.
 -module(holt_entity_hosting).
 
--export([new/1, has_left/1, step/3]).
+-export([new/1, is_away/1, step/3]).
 
--export_type([hosting/0, view/0, gate/0, eviction/0, job/0, sync/0, event/0, effect/0]).
+-export_type([hosting/0, view/0, member/0, gate/0, eviction/0, job/0, sync/0, event/0, effect/0]).
 
 %% A member that lacks the store for less than this time keeps its weight, and its callers wait.
 -define(GRACE_MS, 300).
@@ -41,8 +46,13 @@
 %% But for this time a member may have met only others that are as new as it is.
 -define(JOINED_MS, 5000).
 -define(RESTORING_MS, 10).
+%% A booting member stands by so long for booted ones that lack the store, as they do for a moment
+%% when it joins.  A call with the default timeout outlasts this.
+-define(PATIENCE_MS, 3000).
 
--type member() :: #{weight := non_neg_integer(), status := holt_attributes:status()}.
+-type member() :: #{
+    weight := non_neg_integer(), status := holt_attributes:status(), is_booting := boolean()
+}.
 -type view() :: #{
     %% What an entity compares, to learn whether this is still the view.
     id := term(),
@@ -52,6 +62,7 @@
     %% A local map has yet to get the entries of its peers.
     is_restoring := boolean(),
     rows := holt_store_identity:verdict(),
+    is_booting := boolean(),
     own := member(),
     %% The weight that the user has set, which a drain does not change.
     given_weight := non_neg_integer(),
@@ -72,12 +83,15 @@
 -type effect() ::
     {gate, gate()}
     | {status, holt_attributes:status()}
+    | {booting, boolean()}
     | {weight, withhold | restore}
     | {warm_up, Lost :: [node()]}
     | {synchronize, Number :: pos_integer(), sync()}
     | {evict, eviction()}
     | evict_nameless
     | {look, Ms :: non_neg_integer()}.
+
+-type stance() :: {holt_attributes:status(), Standby :: on | off | ended}.
 
 -record(hosting, {
     view = none :: view() | none,
@@ -93,6 +107,10 @@
     %% The user has drained this member, so it gets no weight back with the store.
     is_drained = false :: boolean(),
     has_left = false :: boolean(),
+    %% After `ended' it takes entities for the rest of its boot.
+    standby = off :: on | off | ended,
+    %% Since when this booting member has had the store, while no booted one has.
+    ahead_since = none :: integer() | none,
 
     %% Counts the views.  One that returns, as after a short netsplit, gets a new number.
     number = 0 :: non_neg_integer(),
@@ -115,17 +133,18 @@
 new(IsMonitored) ->
     #hosting{has_database = not IsMonitored}.
 
-%% @doc Returns whether this member has left before its turn.  Otherwise `stay' changes nothing.
--spec has_left(hosting()) -> boolean().
-has_left(#hosting{has_left = HasLeft}) ->
-    HasLeft.
+%% @doc Returns whether this member has left before its turn, or stands by.  Otherwise `stay'
+%% changes nothing.
+-spec is_away(hosting()) -> boolean().
+is_away(#hosting{has_left = HasLeft, standby = Standby}) ->
+    HasLeft orelse Standby =:= on.
 
-%% @doc The first event is a view.  After the effects `status' and `weight' the next one is, too.
+%% @doc The first event is a view.  After an effect that publishes something the next one is, too.
 -spec step(event(), NowMs :: integer(), hosting()) -> {hosting(), [effect()]}.
 step(Event, Now, Before) ->
     {Joining, OfMaps} = warm_up(event(Event, Now, Before)),
-    Noted = note_lack(Now, Joining),
-    {Published, OfStatus} = publish(Event, status(Now, Noted), Noted),
+    Noted = note_lead(Now, note_lack(Now, Joining)),
+    {Published, OfStatus} = publish(Event, {status(Now, Noted), standby(Event, Now, Noted)}, Noted),
     {Gated, OfGate} = set_gate(gate(OfStatus, Published), Published),
     {Synchronizing, OfPeers} = synchronize(OfStatus, Gated),
     {Next, OfEntities} = evict(Before, Synchronizing),
@@ -133,6 +152,11 @@ step(Event, Now, Before) ->
     {Next, OfGate ++ OfStatus ++ OfMaps ++ OfPeers ++ OfEntities ++ look(Now, Next)}.
 
 -spec event(event(), NowMs :: integer(), hosting()) -> hosting().
+%% A host that has crashed may have left its member standing by.
+event({view, #{own := #{is_booting := true, weight := 0}}} = Event, Now, Hosting) when
+    Hosting#hosting.view =:= none, Hosting#hosting.standby =:= off
+->
+    event(Event, Now, Hosting#hosting{standby = on});
 event({view, View}, Now, Hosting) ->
     note_join(Now, (count_view(View, Hosting))#hosting{view = View});
 event({has_database, HasDatabase}, _Now, Hosting) ->
@@ -186,7 +210,8 @@ note_join(_Now, #hosting{view = #{is_restoring := true}} = Hosting) ->
 note_join(Now, #hosting{join = restoring} = Hosting) ->
     note_join(Now, Hosting#hosting{join = restored});
 note_join(Now, #hosting{view = #{peers := Peers}, joined_at = At} = Hosting) ->
-    case At =:= none andalso lists:any(fun takes_entities/1, Peers) of
+    MayTake = fun(Peer) -> takes_entities(Peer) orelse may_stand_by(Peer) end,
+    case At =:= none andalso lists:any(MayTake, Peers) of
         true -> Hosting#hosting{joined_at = Now};
         false -> Hosting
     end.
@@ -200,6 +225,10 @@ warm_up(Hosting) ->
 -spec takes_entities(member()) -> boolean().
 takes_entities(#{weight := Weight}) ->
     Weight > 0.
+
+-spec may_stand_by(member()) -> boolean().
+may_stand_by(#{is_booting := IsBooting, status := Status}) ->
+    IsBooting andalso Status =/= withheld.
 
 -spec note_lack(NowMs :: integer(), hosting()) -> hosting().
 note_lack(Now, #hosting{has_database = HasDatabase, lacks_since = Since} = Hosting) ->
@@ -229,38 +258,86 @@ has_able_peer(#hosting{view = #{peers := Peers}}) ->
     end,
     lists:any(IsAble, Peers).
 
+%% Returns the statuses of the booted peers that take entities, if this member is booting.
+-spec booted_statuses(hosting()) -> [holt_attributes:status()].
+booted_statuses(#hosting{view = #{is_booting := false}}) ->
+    [];
+booted_statuses(#hosting{view = #{peers := Peers}}) ->
+    [Status || #{is_booting := false, status := Status} = Peer <- Peers, takes_entities(Peer)].
+
+%% The time runs on while the booted peer is withheld.  Otherwise the two could keep giving way to
+%% each other, each on the other's last weight.
+-spec note_lead(NowMs :: integer(), hosting()) -> hosting().
+note_lead(Now, #hosting{lacks_since = Lack, ahead_since = Since} = Hosting) ->
+    Statuses = booted_statuses(Hosting),
+    IsAhead = Lack =:= none andalso not lists:member(able, Statuses),
+    case {IsAhead, lists:member(unable, Statuses)} of
+        {true, true} when Since =:= none -> Hosting#hosting{ahead_since = Now};
+        {true, _} -> Hosting;
+        {false, _} -> Hosting#hosting{ahead_since = none}
+    end.
+
+%% A peer without a status may be booting too, and a standby would passivate the local entities.
+-spec standby(event(), NowMs :: integer(), hosting()) -> on | off | ended.
+standby(_Event, _Now, #hosting{standby = ended}) ->
+    ended;
+standby(stay, _Now, #hosting{standby = on}) ->
+    ended;
+standby(_Event, Now, #hosting{ahead_since = Since}) when
+    Since =/= none, Now - Since >= ?PATIENCE_MS
+->
+    off;
+standby(_Event, _Now, #hosting{standby = Standby} = Hosting) ->
+    Statuses = booted_statuses(Hosting),
+    HasBooted = lists:member(able, Statuses) orelse lists:member(unable, Statuses),
+    case {HasBooted, lists:member(none, Statuses)} of
+        {true, _} -> on;
+        {false, true} -> Standby;
+        {false, false} -> off
+    end.
+
 %% The host may have restored the weight just after the user has set it to 0.
--spec publish(event(), holt_attributes:status(), hosting()) -> {hosting(), [effect()]}.
-publish(drained, _Status, Hosting) ->
+-spec publish(event(), stance(), hosting()) -> {hosting(), [effect()]}.
+publish(drained, _Stance, Hosting) ->
     {Hosting, [{weight, withhold}]};
-publish(leave, Status, #hosting{view = #{own := Own}} = Hosting) ->
+publish(leave, Stance, #hosting{view = #{own := Own}} = Hosting) ->
     case takes_entities(Own) andalso has_able_peer(Hosting) of
         true -> {Hosting#hosting{has_left = true}, [{weight, withhold}]};
-        false -> publish(Status, Hosting)
+        false -> publish(Stance, Hosting)
     end;
-publish(Event, Status, #hosting{has_left = true, view = #{peers := Peers}} = Hosting) ->
+publish(Event, Stance, #hosting{has_left = true, view = #{peers := Peers}} = Hosting) ->
     case Event =/= stay andalso lists:any(fun takes_entities/1, Peers) of
-        true -> publish(Status, Hosting);
+        true -> publish(Stance, Hosting);
         false -> {Hosting#hosting{has_left = false}, [{weight, restore}]}
     end;
-publish(_Event, Status, Hosting) ->
-    publish(Status, Hosting).
+publish(_Event, Stance, Hosting) ->
+    publish(Stance, Hosting).
 
--spec publish(holt_attributes:status(), hosting()) -> {hosting(), [effect()]}.
-publish(withheld, #hosting{view = #{own := #{status := withheld, weight := 0}}} = Hosting) ->
-    {Hosting, []};
-publish(withheld, #hosting{view = #{own := #{weight := Weight}} = View} = Hosting) ->
-    IsDrained = Weight =:= 0 andalso map_get(given_weight, View) > 0,
-    {Hosting#hosting{is_drained = IsDrained}, [{status, withheld}, {weight, withhold}]};
-publish(Status, #hosting{view = #{own := #{status := Status}}} = Hosting) ->
-    {Hosting, []};
-publish(Status, #hosting{view = #{own := #{status := withheld}}, is_drained = false} = Hosting) ->
-    {Hosting, [{weight, restore}, {status, Status}]};
-publish(Status, Hosting) ->
-    {Hosting, [{status, Status}]}.
+%% The weight comes back before the end of the boot shows, and goes after the status has changed.
+%% So no peer takes this member for drained.
+-spec publish(stance(), hosting()) -> {hosting(), [effect()]}.
+publish({Status, Standby}, #hosting{view = #{own := Own, is_booting := IsBooting}} = Hosting) ->
+    WasAside = map_get(status, Own) =:= withheld orelse Hosting#hosting.standby =:= on,
+    IsAside = Status =:= withheld orelse Standby =:= on,
+    Next = Hosting#hosting{standby = Standby},
+    Changes =
+        [{status, Status} || Status =/= map_get(status, Own)] ++
+            [{booting, IsBooting} || IsBooting =/= map_get(is_booting, Own)],
+    case {WasAside, IsAside, takes_entities(Own)} of
+        {_, true, true} ->
+            {Next#hosting{is_drained = false}, Changes ++ [{weight, withhold}]};
+        {false, true, false} ->
+            {Next#hosting{is_drained = map_get(given_weight, Next#hosting.view) > 0}, Changes};
+        {true, false, _} when not Hosting#hosting.is_drained ->
+            {Next, [{weight, restore} | Changes]};
+        _ ->
+            {Next, Changes}
+    end.
 
-%% Nothing announces that a map is complete, or that the grace is over.
+%% Nothing announces that a map is complete, or that the grace or the patience is over.
 -spec look(NowMs :: integer(), hosting()) -> [effect()].
+look(Now, #hosting{ahead_since = Since}) when Since =/= none, Now - Since < ?PATIENCE_MS ->
+    [{look, Since + ?PATIENCE_MS - Now}];
 look(Now, #hosting{lacks_since = Since} = Hosting) ->
     case Hosting#hosting.join =:= restoring of
         true -> [{look, ?RESTORING_MS}];
@@ -282,7 +359,9 @@ gate([], #hosting{view = #{own := #{weight := 0}}}) ->
 gate([], #hosting{view = #{rows := pending, peers := [_ | _]}}) ->
     pending;
 gate([], #hosting{view = #{id := Id}, number = Number, synchronized = Number} = Hosting) ->
-    case Hosting#hosting.lacks_since =/= none andalso has_able_peer(Hosting) of
+    IsBehind = Hosting#hosting.lacks_since =/= none andalso has_able_peer(Hosting),
+    %% A peer that has yet to show its status may turn out to be booted.
+    case IsBehind orelse lists:member(none, booted_statuses(Hosting)) of
         true -> pending;
         false -> {open, Id}
     end;

@@ -78,6 +78,10 @@ activate(Config, Id, Avoided, #attempts{refusals = Refusals} = Attempts, Deadlin
             answered(Answer, Member, View, Attempts);
         {error, no_node_available} when Skipped =/= Avoided ->
             {refused, Attempts#attempts{refusals = holt_entity_refusals:new()}};
+        %% The only member whose code is new enough may be booting.
+        {error, no_node_available} when Avoided =/= [] ->
+            ok = ask_to_stay(Config, holt_placement:takers(map_get(supervisor, Config)) -- Avoided),
+            {error, no_node_available};
         {error, no_quorum} ->
             {error, no_node_available};
         Failure ->
@@ -107,10 +111,10 @@ choose(#{name := Type, supervisor := Sup} = Config, Id, Skipped, Deadline) ->
             case holt_deadline:within(Choose, holt_deadline:left(Deadline)) of
                 {ok, {ok, Member}} ->
                     {ok, Member};
-                %% The only member that the strategy allows may have left early in its node's stop.
-                %% The request tries again.
+                %% The only member that the strategy allows may be booting, or have left early in
+                %% its node's stop.  The request tries again.
                 {ok, Refusal} ->
-                    ok = ask_to_stay(Config),
+                    ok = ask_to_stay(Config, weightless(Sup)),
                     Refusal;
                 timeout ->
                     {exit, timeout}
@@ -125,12 +129,16 @@ choose(#{name := Type, supervisor := Sup} = Config, Id, Skipped, Deadline) ->
             Choose()
     end.
 
-%% Asks the members that have left early in their node's stop to take entities again.  They look
-%% like drained ones, whose hosts ignore this.
--spec ask_to_stay(config()) -> ok.
-ask_to_stay(#{host := Host, supervisor := Sup}) ->
+-spec weightless(Supervisor :: atom()) -> [holt_nif:member()].
+weightless(Sup) ->
     Members = holt_nif:children_members(Sup),
-    Nodes = [Node || is_list(Members), {{_, Node}, _Actor, 0, _Said} <- Members],
+    [Member || is_list(Members), {Member, _Actor, 0, _Said} <- Members].
+
+%% Asks the members that stand by, or have left early in their node's stop, to take entities.  The
+%% hosts of drained ones ignore this.
+-spec ask_to_stay(config(), [holt_nif:member()]) -> ok.
+ask_to_stay(#{host := Host}, Members) ->
+    Nodes = [Node || {_, Node} <- Members],
     Ask = fun(Node) -> gen_server:cast({Host, Node}, stay) end,
     lists:foreach(Ask, lists:filter(fun holt_remote:is_linked/1, Nodes)).
 

@@ -7,11 +7,13 @@
 %%
 %% The bytes are the term `{Weight, Labels}'.  A member of an entity type has `{Weight, Status}' in
 %% the place of the weight.  If it does not place by hash, one more byte follows the term, where
-%% earlier releases ignore it.
+%% earlier releases ignore it.  While it boots, it writes the complement of the weight.  Earlier
+%% releases ignore that number too, and the bytes have no room for another field.
 -module(holt_attributes).
 
 -export([parse/1, set/2, begin_with/2, restore/1, all/1, takes_children/1]).
 -export([given_weight/1, set_status/2, status/1, status_of/2, statuses/1]).
+-export([set_booting/2, is_booting/1, shows_booting/1]).
 -export([mark_other_placement/1, places_by_hash/1]).
 
 -export_type([status/0]).
@@ -24,6 +26,13 @@
 -type said() :: #{weight => non_neg_integer(), labels => map()}.
 %% See holt_entity_hosting.
 -type status() :: able | unable | withheld | none.
+-type fields() :: #{
+    weight := non_neg_integer(),
+    labels := map(),
+    status := status(),
+    is_booting := boolean(),
+    suffix := binary()
+}.
 
 %% @doc Check what a user says.
 -spec parse(term()) -> {ok, said()} | {error, holt_options:cause()}.
@@ -44,11 +53,9 @@ are_labels(Labels) ->
 set(Name, Attributes) ->
     case parse(Attributes) of
         {ok, Said} ->
-            {_, Before} = own(Name),
-            #{weight := Weight} = All = maps:merge(decode(Before), Said),
-            case write(Name, All, status(Before), suffix(Before)) of
-                ok when is_map_key(weight, Said) -> holt_nif:children_tune(Name, weight, Weight);
-                Answer -> Answer
+            case {write(Name, Said), Said} of
+                {ok, #{weight := Weight}} -> holt_nif:children_tune(Name, weight, Weight);
+                {Answer, _} -> Answer
             end;
         {error, Cause} ->
             {invalid, Cause}
@@ -76,14 +83,29 @@ given_weight(Name) ->
 
 -spec set_status(Name :: atom(), status()) -> ok | holt_nif:invalid().
 set_status(Name, Status) ->
-    {_, Said} = own(Name),
-    write(Name, decode(Said), Status, suffix(Said)).
+    write(Name, #{status => Status}).
+
+%% @doc Publishes whether this member of an entity type is booting.  It has a status already.
+-spec set_booting(Name :: atom(), boolean()) -> ok | holt_nif:invalid().
+set_booting(Name, IsBooting) ->
+    write(Name, #{is_booting => IsBooting}).
+
+-spec is_booting(Said :: binary()) -> boolean().
+is_booting(Said) ->
+    case read(Said) of
+        {{Weight, _Status}, _} -> is_integer(Weight) andalso Weight < 0;
+        _ -> false
+    end.
+
+%% @doc Returns what this member has last published about its boot.
+-spec shows_booting(Name :: atom()) -> boolean().
+shows_booting(Name) ->
+    is_booting(element(2, own(Name))).
 
 %% @doc Publishes that this member places entities otherwise than by hash.
 -spec mark_other_placement(Name :: atom()) -> ok | holt_nif:invalid().
 mark_other_placement(Name) ->
-    {_, Said} = own(Name),
-    write(Name, decode(Said), status(Said), ?OTHER_PLACEMENT).
+    write(Name, #{suffix => ?OTHER_PLACEMENT}).
 
 -spec places_by_hash(Said :: binary()) -> boolean().
 places_by_hash(Said) ->
@@ -138,9 +160,15 @@ own(Name) ->
         false -> {0, <<>>}
     end.
 
--spec write(atom(), holt_cluster:attributes(), status(), binary()) -> ok | holt_nif:invalid().
-write(Name, Attributes, Status, Suffix) ->
-    holt_nif:children_tune(Name, labels, <<(encode(Attributes, Status))/binary, Suffix/binary>>).
+-spec write(atom(), Changes :: map()) -> ok | holt_nif:invalid().
+write(Name, Changes) ->
+    {_, Said} = own(Name),
+    Before = (decode(Said))#{
+        status => status(Said), is_booting => is_booting(Said), suffix => suffix(Said)
+    },
+    #{labels := Labels, suffix := Suffix} = Fields = maps:merge(Before, Changes),
+    Pair = term_to_binary({first_element(Fields), Labels}),
+    holt_nif:children_tune(Name, labels, <<Pair/binary, Suffix/binary>>).
 
 -spec suffix(Said :: binary()) -> binary().
 suffix(Said) ->
@@ -152,15 +180,20 @@ suffix(Said) ->
         error:_ -> <<>>
     end.
 
--spec encode(holt_cluster:attributes(), status()) -> binary().
-encode(#{weight := Weight, labels := Labels}, none) -> term_to_binary({Weight, Labels});
-encode(#{weight := Weight, labels := Labels}, Status) -> term_to_binary({{Weight, Status}, Labels}).
+-spec first_element(fields()) -> non_neg_integer() | {integer(), status()}.
+first_element(#{weight := Weight, status := none}) -> Weight;
+first_element(#{weight := Weight, status := Status, is_booting := true}) -> {bnot Weight, Status};
+first_element(#{weight := Weight, status := Status}) -> {Weight, Status}.
 
 -spec decode(binary()) -> holt_cluster:attributes().
 decode(Said) ->
     case read(Said) of
-        {{Weight, _Status}, Labels} -> #{weight => Weight, labels => Labels};
-        {Weight, Labels} -> #{weight => Weight, labels => Labels}
+        {{Weight, _Status}, Labels} when is_integer(Weight), Weight < 0 ->
+            #{weight => bnot Weight, labels => Labels};
+        {{Weight, _Status}, Labels} ->
+            #{weight => Weight, labels => Labels};
+        {Weight, Labels} ->
+            #{weight => Weight, labels => Labels}
     end.
 
 %% The bytes may be those of a peer.  Invalid ones stand for the defaults.

@@ -50,9 +50,11 @@
 starts_here(Name, Child, Move) ->
     Config = holt_children:config(Name),
     IsChosen = maps:get(to, Move, line) =:= {Name, node()},
+    %% A booting member is chosen only on request, or for want of a booted one.
+    Accepted = [ready | [Verdict || IsChosen, [Verdict] <- last_tiers(Config)]],
     (IsChosen orelse not is_custom(Name)) andalso
         not holt_keepers:is_drained(Name) andalso not holt_child:is_packed(Child) andalso
-        holt_readiness:own(Config, holt_readiness:need(Config, Child)) =:= ready.
+        lists:member(holt_readiness:own(Config, holt_readiness:need(Config, Child)), Accepted).
 
 %% @doc Returns whether {@link place/6} may have to wait for a strategy or for another node.
 -spec may_wait(Name :: atom(), holt_lifecycle:why(), [holt_child:child()]) -> boolean().
@@ -162,18 +164,18 @@ choose(rescue, #{name := Name, need := {Function, _} = Need, move := Move} = Job
         {Stays, _} when Stays =/= checking -> return(holt_trials:home(Name, Move), Job);
         Place -> once_confirmed(Place, Job)
     end;
-choose(Why, #{name := Name, need := Need} = Job) ->
+choose(Why, #{name := Name, config := Config, need := Need} = Job) ->
     Own = holt_readiness:verdict(Name, {Name, node()}, Need),
-    case best(tiers(Why, Own), Job) of
+    case best(tiers(Why, Own, Config), Job) of
         {wait, _} when Why =:= start -> last_resort(Own, Job);
         Place -> once_confirmed(Place, Job)
     end.
 
 %% If the job were parked until the verdict, the next start would come first, and may hang.
 -spec best_other(Excluded :: [holt_nif:member()], job()) -> place().
-best_other(Excluded, #{name := Name} = Job) ->
+best_other(Excluded, #{name := Name, config := Config} = Job) ->
     Try = fun() ->
-        case best([ready], [{Name, node()} | Excluded], Job) of
+        case best_of([[ready] | last_tiers(Config)], [{Name, node()} | Excluded], Job) of
             {checking, _} -> again;
             Place -> Place
         end
@@ -188,10 +190,18 @@ has_untried(Name, Id, Child, Move) ->
     element(1, best_other(holt_trials:excluded(Name, Function, Move), Job)) =:= to.
 
 %% A member whose application does not run is good enough if this one is no better.
--spec tiers(holt_lifecycle:why(), Own :: holt_readiness:verdict() | unknown) -> [accepted()].
-tiers(_Why, stopped) -> [[ready], [stopped]];
-tiers(start, no_code) -> [[ready], [stopped]];
-tiers(_Why, _Own) -> [[ready]].
+-spec tiers(holt_lifecycle:why(), holt_readiness:verdict() | unknown, holt_children:config()) ->
+    [accepted()].
+tiers(_Why, stopped, _Config) -> [[ready], [stopped]];
+tiers(start, no_code, _Config) -> [[ready], [stopped]];
+tiers(start, _Own, Config) -> [[ready] | last_tiers(Config)];
+tiers(_Why, _Own, _Config) -> [[ready]].
+
+%% A child that is down goes to a booting member if no booted one can take it, since that boot may
+%% be waiting for it.  A named process waits for its application.
+-spec last_tiers(holt_children:config()) -> [accepted()].
+last_tiers(#{names := none}) -> [[stopped]];
+last_tiers(#{}) -> [].
 
 %% No other member can take a child that is down, so it starts here if there is any hope.
 -spec last_resort(holt_readiness:verdict() | unknown, job()) -> place().
@@ -241,11 +251,15 @@ once_confirmed(Place, _Job) ->
 %% The first member, in the order of the distribution, whose verdict is in the best possible tier.
 %% If that is this member and a better one was passed over, the child waits for that one.
 -spec best([accepted()], job()) -> place().
-best([], _Job) ->
+best(Tiers, Job) ->
+    best_of(Tiers, [], Job).
+
+-spec best_of([accepted()], Excluded :: [holt_nif:member()], job()) -> place().
+best_of([], _Excluded, _Job) ->
     {wait, no_node_available};
-best([Accepted | Lower], Job) ->
-    case best(Accepted, [], Job) of
-        {wait, no_node_available} -> best(Lower, Job);
+best_of([Accepted | Lower], Excluded, Job) ->
+    case best(Accepted, Excluded, Job) of
+        {wait, no_node_available} -> best_of(Lower, Excluded, Job);
         Place -> Place
     end.
 
@@ -333,10 +347,15 @@ strategy_failed(Name, Id, Why) ->
 is_custom(Name) ->
     holt_distribution:is_module(map_get(distribution, holt_children:config(Name))).
 
-%% @doc Returns the members that are present and take children.
+%% @doc Returns the members that are present and take children, or will once the others leave.
 -spec takers(Name :: atom()) -> [holt_nif:member()].
 takers(Name) ->
-    [Member || {Member, _, Weight, _} <- members(Name), Weight > 0].
+    [Member || {Member, _, Weight, Said} <- members(Name), Weight > 0 orelse stands_by(Said)].
+
+%% A booting member of an entity type has no weight while a booted one has.
+-spec stands_by(Said :: binary()) -> boolean().
+stands_by(Said) ->
+    holt_attributes:is_booting(Said) andalso holt_attributes:status(Said) =:= able.
 
 -spec is_taker(Name :: atom(), holt_nif:member() | here) -> boolean().
 is_taker(Name, Member) ->

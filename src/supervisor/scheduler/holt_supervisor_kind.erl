@@ -12,11 +12,13 @@
 -spec init(ok | adopted, holt_options:config()) -> {ok, Name :: atom()}.
 init(Opened, #{name := Name, children := #{attributes := Attributes} = Children}) ->
     _ = holt_hosting:is_call_only(Name) andalso holt_nif:children_tune(Name, weight, 0),
+    IsBooting = Opened =:= ok andalso holt_boot:watch(Name),
     case Opened =:= ok andalso holt_fenced:is_fenced(Name) of
         true ->
             ok = holt_attributes:begin_with(Name, Attributes),
             ok = publish_placement(Name, map_get(distribution, Children)),
-            ok = holt_attributes:set_status(Name, unable);
+            ok = holt_attributes:set_status(Name, unable),
+            ok = holt_attributes:set_booting(Name, IsBooting andalso holt_options:is_hosting());
         false ->
             ok
     end,

@@ -6,6 +6,8 @@
 %% In a run with callers, each node has one that may overrule the members.  Weights then arrive
 %% within a tick, and names and synchronizations still take any time.
 %%
+%% In a run with boots, the nodes finish booting one by one.
+%%
 %% In a run with rivals, some nodes start entities wherever they are called, and one may join late.
 %% Questions and answers come in any order, or twice, or never.
 -module(holt_entity_hosting_tests).
@@ -16,12 +18,15 @@
 -define(SEEDS, 400).
 -define(CALLER_SEEDS, 200).
 -define(RIVAL_SEEDS, 200).
+-define(BOOT_SEEDS, 200).
 -define(STEPS, 800).
+
+-define(ABLE, #{weight => 1, status => able, is_booting => false}).
 
 -record(node, {
     hosting = holt_entity_hosting:new(true),
     %% What this node has published, the latest first, and how much of each peer's it has seen.
-    entries = [#{weight => 1, status => none}],
+    entries = [#{weight => 1, status => none, is_booting => false}],
     seen = #{a => 1, b => 1, c => 1},
     claims = [],
     seen_claims = #{a => 0, b => 0, c => 0},
@@ -29,6 +34,7 @@
     given_weight = 1,
     is_drained = false,
     has_database = true,
+    is_booting = false,
     gate = pending,
     %% The number, the lost nodes, and what is still awaited of each peer.
     sync = none,
@@ -46,6 +52,25 @@ no_seed_breaks_a_rule_test_() ->
         Starts = [play(Seed, fun(Effect) -> Effect end) || Seed <- lists:seq(1, ?SEEDS)],
         ?assert(lists:sum(Starts) > 5 * ?SEEDS)
     end}.
+
+no_boot_breaks_a_rule_test_() ->
+    {timeout, 120, fun() ->
+        Starts = [play_boots(Seed) || Seed <- lists:seq(1, ?BOOT_SEEDS)],
+        ?assert(lists:sum(Starts) > 5 * ?BOOT_SEEDS)
+    end}.
+
+%% The map of a member that was alone is incomplete for a moment, as another joins.
+booting_member_takes_over_only_from_one_that_keeps_lacking_the_store_test() ->
+    Booting = #{weight => 0, status => able, is_booting => true},
+    View = fun(Status) ->
+        Members = #{a => Booting, b => maps:put(status, Status, ?ABLE)},
+        {view, (view(a, Members, 1))#{is_booting := true}}
+    end,
+    {Able, _} = holt_entity_hosting:step(View(able), 0, holt_entity_hosting:new(false)),
+    {Waiting, [{look, Ms}]} = holt_entity_hosting:step(View(unable), 100, Able),
+    {_, Early} = holt_entity_hosting:step(View(unable), 99 + Ms, Waiting),
+    {_, Late} = holt_entity_hosting:step(View(unable), 100 + Ms, Waiting),
+    ?assertEqual({[], [restore]}, {[W || {weight, W} <- Early], [W || {weight, W} <- Late]}).
 
 %% Members that leave at the same time may each count on the other.
 members_that_leave_early_never_all_stay_away_test_() ->
@@ -130,7 +155,7 @@ caller_overrules_members_that_keep_refusing_test() ->
     ?assertEqual(in_line, Plan([{closed, a, earlier, Ms} || Ms <- [0, 1000]])).
 
 only_a_peer_that_has_changed_is_awaited_test() ->
-    Able = #{weight => 1, status => able},
+    Able = ?ABLE,
     Step = fun(Members, Before) ->
         {Next, Effects} = holt_entity_hosting:step({view, view(a, Members, 1)}, 0, Before),
         [{Number, Nodes}] = [{N, Nodes} || {synchronize, N, #{unchanged := Nodes}} <- Effects],
@@ -154,7 +179,7 @@ outage_of_all_nodes_changes_nothing_test() ->
     ?assertEqual(Entries(Before), Entries(After)).
 
 only_a_member_that_has_just_joined_gives_way_for_its_map_test() ->
-    Able = #{weight => 1, status => able},
+    Able = ?ABLE,
     View = fun(IsRestoring) ->
         {view, (view(a, #{a => Able, b => Able}, 1))#{is_restoring := IsRestoring}}
     end,
@@ -172,6 +197,29 @@ play(Seed, Fault) ->
     Played = lists:foldl(Step, new(Fault), lists:seq(1, ?STEPS)),
     ok = check_at_rest(Seed, settle(Played)),
     lists:sum([length((node_of(Name, Played))#node.claims) || Name <- names(Played)]).
+
+play_boots(Seed) ->
+    rand:seed(exsss, Seed),
+    Step = fun(_, World) -> act(pick(boot_actions()), pick(names(World)), World) end,
+    Begin = fun(Node) ->
+        publish(#{status => unable, is_booting => true}, Node#node{is_booting = true})
+    end,
+    Nodes = maps:from_list([{Name, pick([#node{}, Begin(#node{})])} || Name <- ?NODES]),
+    First = #{now => 0, fault => fun(Effect) -> Effect end, nodes => Nodes},
+    Played = lists:foldl(Step, lists:foldl(fun look/2, First, ?NODES), lists:seq(1, ?STEPS)),
+    Rested = settle(Played),
+    ok = check_at_rest(Seed, Rested),
+    ok = check_at_rest(Seed, settle(lists:foldl(fun boot/2, Rested, names(Rested)))),
+    lists:sum([length((node_of(Name, Played))#node.claims) || Name <- names(Played)]).
+
+boot_actions() ->
+    case rand:uniform(400) of
+        1 -> [boot];
+        _ -> actions()
+    end.
+
+boot(Name, World) ->
+    look(Name, change(Name, fun(Node) -> Node#node{is_booting = false} end, World)).
 
 play_callers(Seed, Callers) ->
     rand:seed(exsss, Seed),
@@ -229,14 +277,20 @@ deliver_all(Kind, Name, World) ->
     lists:foldl(fun(Peer, Next) -> deliver(Kind, Peer, Name, Next) end, World, ?NODES -- [Name]).
 
 %% A node with the database has its weight unless it is drained.  One without it has none, if a node
-%% with the database takes entities.
+%% with the database takes entities.  Nor has a booting one, if that node is booted.
 check_at_rest(Seed, World) ->
     Nodes = [node_of(Name, World) || Name <- names(World)],
     Takers = [W || #node{has_database = true, entries = [#{weight := W} | _]} <- Nodes, W > 0],
+    Booted = [
+        W
+     || #node{has_database = true, is_booting = false, entries = [#{weight := W} | _]} <- Nodes,
+        W > 0
+    ],
     Check = fun(#node{entries = [#{weight := Weight} | _], gate = Gate} = Node) ->
         case Node of
             #node{is_drained = true} -> ?assertEqual(0, Weight, Seed);
             #node{has_database = false} when Takers =/= [] -> ?assertEqual(0, Weight, Seed);
+            #node{is_booting = true} when Booted =/= [] -> ?assertEqual(0, Weight, Seed);
             #node{has_database = true} -> ?assertEqual(Node#node.given_weight, Weight, Seed);
             #node{has_database = false} -> ok
         end,
@@ -250,6 +304,8 @@ check_at_rest(Seed, World) ->
 
 act(tick, _Name, #{now := Now} = World) ->
     World#{now := Now + rand:uniform(200)};
+act(boot, Name, World) ->
+    boot(Name, World);
 act(look, Name, World) ->
     look(Name, World);
 act(probe, Name, World) ->
@@ -569,14 +625,15 @@ post(Message, #{messages := Messages} = World) ->
 members(Name, #{nodes := Nodes} = World) ->
     Entry = fun
         (Own, _Count) when Own =:= Name -> hd((node_of(Name, World))#node.entries);
-        (Peer, _Count) when not is_map_key(Peer, Nodes) -> #{weight => 1, status => able};
+        (Peer, _Count) when not is_map_key(Peer, Nodes) -> ?ABLE;
         (Peer, Count) -> lists:nth(Count, lists:reverse((node_of(Peer, World))#node.entries))
     end,
     maps:map(Entry, (node_of(Name, World))#node.seen).
 
 look(Name, World) ->
-    View = view(Name, members(Name, World), (node_of(Name, World))#node.given_weight),
-    step({view, View}, Name, World).
+    #node{given_weight = Weight, is_booting = IsBooting} = node_of(Name, World),
+    View = view(Name, members(Name, World), Weight),
+    step({view, View#{is_booting := IsBooting}}, Name, World).
 
 view(Name, Members, GivenWeight) ->
     #{
@@ -585,6 +642,7 @@ view(Name, Members, GivenWeight) ->
         has_quorum => true,
         is_restoring => false,
         rows => passed,
+        is_booting => false,
         own => map_get(Name, Members),
         given_weight => GivenWeight,
         peers => maps:values(maps:remove(Name, Members)),
@@ -603,8 +661,17 @@ step(Event, Name, #{now := Now, fault := Fault} = World) ->
 
 effect({gate, Gate}, _Members, _Name, Node) ->
     Node#node{gate = Gate};
+effect({status, withheld}, _Members, _Name, #node{is_booting = true} = Node) ->
+    publish(#{status => withheld}, Node#node{running = []});
 effect({status, Status}, _Members, _Name, Node) ->
     publish(#{status => Status}, Node);
+effect({booting, IsBooting}, _Members, _Name, Node) ->
+    publish(#{is_booting => IsBooting}, Node);
+%% The entities of a member that stands by run on, unless it loses the store.
+effect({weight, withhold}, _Members, _Name, #node{is_booting = true} = Node) when
+    map_get(status, hd(Node#node.entries)) =/= withheld
+->
+    publish(#{weight => 0}, Node);
 effect({weight, withhold}, _Members, _Name, Node) ->
     publish(#{weight => 0}, Node#node{running = []});
 effect({weight, restore}, _Members, _Name, Node) ->
@@ -618,7 +685,7 @@ effect({warm_up, _Lost}, _Members, _Name, #node{is_warming_up = false} = Node) -
     Node#node{is_warming_up = true};
 effect({skip_peers, Number, Lost}, _Members, _Name, Node) ->
     Node#node{sync = {Number, Lost, []}};
-effect({evict, after_replies}, _Members, _Name, Node) ->
+effect({evict, after_replies}, _Members, _Name, #node{is_booting = false} = Node) ->
     Node#node{running = []};
 effect({Other, _}, _Members, _Name, Node) when Other =:= evict; Other =:= look ->
     Node.
