@@ -7,7 +7,7 @@
 %% Each function takes any supervisor, and finds no entities in one that is not a type's.
 -module(holt_children_and_entities).
 
--export([find/2, id_of/2, list/1, list_local/1, count/1, is_confirmed/4, call/4]).
+-export([find/2, id_of/2, list/1, list_specs/1, list_local/1, count/1, is_confirmed/4, call/4]).
 -export([passivate/3, release/3, move/3, rebalance/3]).
 -export([drain/2, count_local/1, hand_over/2, set_attributes/2]).
 
@@ -60,6 +60,14 @@ list(Sup) ->
         none -> [];
         Config -> holt_entity_names:fold(Config, Add, [])
     end.
+
+%% @doc Lists the entities with the specification that a placement strategy sees.
+-spec list_specs(Supervisor :: atom()) -> [{Id :: term(), pid(), holt_child:child()}].
+list_specs(Sup) ->
+    [
+        {Id, Pid, holt_entity_activation:child(Type, Id)}
+     || #{name := Type} <- [config(Sup)], {Id, Pid, _, _} <- list(Sup)
+    ].
 
 %% @doc Lists this node's entities under their own module, for the release handler.
 -spec list_local(Supervisor :: atom()) -> [holt_supervisor:child()].

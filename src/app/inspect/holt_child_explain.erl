@@ -1,9 +1,10 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Describes one child of a supervisor: see {@link holt_supervisor:explain/2}.
+%% @doc Describes the children of a supervisor: see {@link holt_supervisor:explain/2} and
+%% {@link holt_supervisor:list_children/1}.
 -module(holt_child_explain).
 
--export([explain/2, by_id/2]).
+-export([explain/2, by_id/2, list/1]).
 
 -export_type([result/0]).
 
@@ -60,7 +61,7 @@ by_id(Name, Id) ->
             without_record(Name, Id);
         {Known, _Value, Member, _Actor, Generation, Epoch, IsConfirmed} = Record ->
             State = holt_child:seen(Known, holt_nif:children_quorate(Name)),
-            {Shown, Pid} = state(State, Record),
+            {Shown, Pid} = state(State, Record, fun holt_arrival:phase/1),
             Explanation = (explanation(Name, Id, Member))#{
                 state := Shown,
                 pid := Pid,
@@ -112,12 +113,12 @@ first_start(Name, Id) ->
     end.
 
 %% A record keeps the old pid during an immediate restart and during a failover.
--spec state(holt_nif:child_state(), holt_nif:child()) ->
+-spec state(holt_nif:child_state(), holt_nif:child(), fun((holt_nif:child()) -> term())) ->
     {running, pid()} | {restarting | quarantined | waiting, undefined}.
-state(absent, _Record) ->
+state(absent, _Record, _Phase) ->
     {waiting, undefined};
-state(_State, {_, Value, {_, Node}, _, _, _, _} = Record) ->
-    case {holt_arrival:phase(Record), holt_child:decode(Value)} of
+state(_State, {_, Value, {_, Node}, _, _, _, _} = Record, Phase) ->
+    case {Phase(Record), holt_child:decode(Value)} of
         {{running, Pid}, _} -> {running, Pid};
         {lost, {Pid, _}} when node(Pid) =:= Node -> {restarting, undefined};
         {down, {Said, _}} when is_atom(Said) -> {Said, undefined};
@@ -133,3 +134,34 @@ ask_keeper(State, Name, Id) when State =:= here; State =:= present ->
     end;
 ask_keeper(_State, _Name, _Id) ->
     #{}.
+
+%% @doc Describes all children and entities, and asks no other process.
+-spec list(Name :: atom()) -> [holt_supervisor:listed_child()] | holt_nif:invalid().
+list(Name) ->
+    IsQuorate = holt_nif:children_quorate(Name) =:= true,
+    %% The fold does not show the owner.  The child may have moved or ended since it was read.
+    Add = fun(Id, _State, _Value, Children) ->
+        case holt_nif:child_get(Name, Id) of
+            {Known, Value, {_, Node}, _, _, _, _} = Record ->
+                Seen = holt_child:seen(Known, IsQuorate),
+                State = state(Seen, Record, fun holt_arrival:local_phase/1),
+                [listed(Id, State, Node, element(2, holt_child:decode(Value))) | Children];
+            _Ended ->
+                Children
+        end
+    end,
+    Entities = [
+        listed(Id, {running, Pid}, node(Pid), Child)
+     || {Id, Pid, Child} <- holt_children_and_entities:list_specs(Name)
+    ],
+    holt_child:fold(Name, Add, Entities).
+
+-spec listed(term(), {atom(), pid() | undefined}, node(), holt_child:child()) ->
+    holt_supervisor:listed_child().
+listed(Id, {State, Pid}, Node, Child) ->
+    Spec = maps:with([restart, shutdown, type, modules], Child),
+    Spec#{id => Id, pid => Pid, state => State, node => Node, start => start(Child)}.
+
+-spec start(holt_child:child()) -> {module(), atom(), [term()] | undefined}.
+start(#{start := {_, _, Arguments} = Start}) when is_list(Arguments) -> Start;
+start(#{start := {Module, Function, _Encoded}}) -> {Module, Function, undefined}.

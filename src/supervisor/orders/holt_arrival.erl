@@ -5,7 +5,9 @@
 -module(holt_arrival).
 
 -export([process/2, process/1, phase/1, is_moving/1, is_possible/1, has_ended/1, starter/2]).
--export([has_ended_for_good/2, is_unsettled/3]).
+-export([has_ended_for_good/2, local_phase/1, is_unsettled/3]).
+
+-type phase() :: {running, pid()} | moving | unplaced | lost | down.
 
 %% @doc Returns the process in a child's record, `again' if it has none now, or `none' if there is
 %% no record.  A member that takes a child over leaves the lost pid there until it has started it.
@@ -54,13 +56,22 @@ if_linked(Pid) ->
 %% `moving': a member was chosen for it.  `unplaced': it was left to the first in line, or no member
 %% can start it.  `lost': its process or its owner has gone, and the record has yet to say what
 %% follows.  `down': it has crashed, or has failed to start.
--spec phase(holt_nif:child()) -> {running, pid()} | moving | unplaced | lost | down.
-phase({absent, _, _, _, _, _, _}) ->
+-spec phase(holt_nif:child()) -> phase().
+phase(Record) ->
+    phase(Record, fun is_alive/2).
+
+%% @doc Does the same without asking another node.
+-spec local_phase(holt_nif:child()) -> phase().
+local_phase(Record) ->
+    phase(Record, fun seems_alive/2).
+
+-spec phase(holt_nif:child(), IsAlive :: fun((pid(), Owner :: node()) -> boolean())) -> phase().
+phase({absent, _, _, _, _, _, _}, _IsAlive) ->
     lost;
-phase({_, Value, {_, Node}, _, _, _, _}) ->
+phase({_, Value, {_, Node}, _, _, _, _}, IsAlive) ->
     case holt_child:decode(Value) of
         {Pid, _} when is_pid(Pid) ->
-            case is_alive(Pid, Node) of
+            case IsAlive(Pid, Node) of
                 true -> {running, Pid};
                 false -> lost
             end;
@@ -97,6 +108,10 @@ is_alive(Pid, Owner) ->
         false ->
             Node =:= Owner
     end.
+
+-spec seems_alive(pid(), Owner :: node()) -> boolean().
+seems_alive(Pid, _Owner) when node(Pid) =:= node() -> is_process_alive(Pid);
+seems_alive(Pid, Owner) -> node(Pid) =:= Owner.
 
 -spec is_responsive(node()) -> boolean().
 is_responsive(Node) ->
