@@ -18,6 +18,8 @@
     | {newer_format, pos_integer()}
     | {old_library, Version :: binary()}
     | {not_unique, Field :: binary()}
+    %% The keys of some of those entities appear only in the explanation.
+    | {not_unique, Field :: binary(), [holt_store:key()]}
     | replaced
     | replaced_in_write
     | locked
@@ -43,7 +45,11 @@ parse(Message) -> Message.
 -spec reason(Path :: binary(), why()) -> reason().
 reason(Path, Why) ->
     Text = unicode:characters_to_binary(explain(Path, Why)),
-    {sqlite, #{reason => Why, path => Path, explanation => Text}}.
+    {sqlite, #{reason => without_keys(Why), path => Path, explanation => Text}}.
+
+-spec without_keys(why()) -> why().
+without_keys({not_unique, Field, _Keys}) -> {not_unique, Field};
+without_keys(Why) -> Why.
 
 %% @doc A commit that finds the disk full has not written its last frame.  One that has an I/O error
 %% may have, so such an error has no name here, and an unknown outcome.
@@ -77,8 +83,12 @@ explain(Path, {newer_format, Format}) ->
 explain(Path, {old_library, Version}) ->
     [Path, " needs SQLite 3.38 or later, and the driver has ", Version, "; upgrade it"];
 explain(Path, {not_unique, Field}) ->
+    explain(Path, {not_unique, Field, []});
+explain(Path, {not_unique, Field, Keys}) ->
+    Ids = [holt_error:show(Id, 10) || Key <- Keys, {ok, Id} <- [holt_entity_key:decode(Key)]],
     [
         ["entities in ", Path, " share a value of the field ", Field],
+        [[", such as ", lists:join(" and ", Ids)] || Ids =/= []],
         "; change them on a node that does not have this field in the option unique"
     ];
 explain(Path, replaced) ->

@@ -35,9 +35,16 @@ add_one(Db, {sorted, _Fields} = Index, Known) ->
     {holt_sqlite_schema:add_index(Db, Index), Known};
 add_one(Db, {unique, _Kind, Field} = Index, Known) ->
     case duplicates(Db, Index, maps:find(Index, Known)) of
-        [] -> build(Db, Index, Known);
-        Rows -> {{failed, {not_unique, Field}}, Known#{Index => Rows}}
+        [] ->
+            build(Db, Index, Known);
+        Rows ->
+            {{failed, {not_unique, Field, keys(Db, Rows)}}, Known#{Index => Rows}}
     end.
+
+-spec keys(db(), RowIds :: [integer()]) -> [holt_store:key()].
+keys(Db, Rows) ->
+    Sql = "SELECT key FROM holt_store WHERE rowid IN (?1, ?2) ORDER BY key",
+    lists:append(holt_sqlite_driver:query(Db, Sql, Rows)).
 
 -spec duplicates(db(), index(), Last :: {ok, [integer()]} | error) -> [integer()].
 duplicates(_Db, _Index, {ok, []}) ->

@@ -116,12 +116,25 @@ unless_unknown(Found, Verdict) ->
 take_log(Db, #watch{real_path = Real} = Watch) ->
     try holt_sqlite_driver:query(Db, "PRAGMA wal_checkpoint(TRUNCATE)") of
         [[0, _, _]] ->
-            lists:foreach(fun file:delete/1, log_paths(Real)),
+            [Wal, Shm] = log_paths(Real),
+            _ = file:delete(Wal),
+            ok = delete_own_shm(Shm, Watch),
             Watch#watch{log = taken};
         [[_IsBusy, _, _]] ->
             Watch
     catch
         throw:{sqlite, _Why} -> Watch
+    end.
+
+%% A connection to the next file of that name may have made a new one.
+-spec delete_own_shm(Path :: binary(), watch()) -> ok.
+delete_own_shm(Path, #watch{log = [_Wal, Own]}) ->
+    case identity(Path) of
+        Own ->
+            _ = file:delete(Path),
+            ok;
+        _OtherOrMissing ->
+            ok
     end.
 
 %% @doc Closes the connection, which must be the last of this OS process that may write.
@@ -193,11 +206,11 @@ share_lock(Reader) ->
 -spec close_with_left_log(db(), watch()) -> ok.
 close_with_left_log(Db, #watch{log = taken}) ->
     holt_sqlite_driver:close(Db);
-close_with_left_log(Db, #watch{path = Path, real_path = Real}) ->
+close_with_left_log(Db, #watch{path = Path, real_path = Real} = Watch) ->
     [Wal, Shm] = log_paths(Real),
     Aside = <<Wal/binary, ".left-", (binary:encode_hex(rand:bytes(4)))/binary>>,
     _ = file:rename(Wal, Aside),
-    _ = file:delete(Shm),
+    ok = delete_own_shm(Shm, Watch),
     ?LOG_ERROR(
         "holt: ~ts was moved or replaced while in use, and lacks the changes in ~ts; "
         "to use that file again, first give this log its name with the ending -wal",

@@ -32,12 +32,14 @@ all() ->
         write_that_loses_its_log_is_not_acknowledged,
         replaced_file_gets_no_old_log,
         log_that_cannot_be_moved_in_is_set_aside,
+        shm_of_the_next_file_stays,
         dump_opens,
         work_of_a_killed_caller_never_begins,
         mark_closes_one_kind,
         polling_lease_stays_with_its_cluster,
         unique_field_fails_one_row,
         refused_unique_index_takes_no_lock,
+        refused_unique_index_names_entities,
         pages_use_an_index,
         backup_is_a_snapshot,
         wrong_use_is_explained,
@@ -307,6 +309,18 @@ log_that_cannot_be_moved_in_is_set_aside(Config) ->
     ok = file:rename(Aside, <<Moved/binary, "-wal">>),
     assert_serves(Moved, 2).
 
+shm_of_the_next_file_stays(Config) ->
+    [Path, Moved] = [new_path(Config), new_path(Config)],
+    #{driver := Driver} = handle(Path),
+    {Db, Watch} = holt_sqlite_watch:open(Driver, Path),
+    Shm = <<Path/binary, "-shm">>,
+    ok = file:rename(Shm, <<Moved/binary, ".old">>),
+    ok = file:write_file(Shm, "of the next file"),
+    ok = file:rename(Path, Moved),
+    ok = holt_sqlite_watch:close(Db, Watch),
+    ?assertNot(filelib:is_file(<<Path/binary, "-wal">>)),
+    ?assertEqual({ok, <<"of the next file">>}, file:read_file(Shm)).
+
 dump_opens(Config) ->
     [Path, Dumped, Cloned] = [new_path(Config) || _ <- [path, dumped, cloned]],
     holt_ct_local:start(#{store => store(Path)}),
@@ -408,6 +422,13 @@ refused_unique_index_takes_no_lock(Config) ->
     await_equal(ok, fun() -> ?S:delete(Plain, <<0>>, Token) end),
     ?assertEqual(ok, ?S:check(Unique, first)),
     ?assertMatch({error, {invalid_row, _}}, insert(Plain, <<5>>, #{<<"name">> => 1})).
+
+refused_unique_index_names_entities(Config) ->
+    #{path := Path} = Plain = handle(new_path(Config)),
+    Insert = fun({Id, N}) -> insert(Plain, holt_entity_key:encode(Id), #{<<"name">> => N}) end,
+    [{ok, _}, {ok, _}, {ok, _}] = lists:map(Insert, [{101, 1}, {102, 2}, {103, 1}]),
+    {error, {sqlite, #{explanation := Text}}} = ?S:check(handle(Path, #{unique => [name]}), first),
+    ?assertMatch({_, _}, binary:match(Text, <<"name, such as 101 and 103;">>)).
 
 %% SQLite's count of steps stands for the time.  A scan takes several for each of the rows.
 pages_use_an_index(Config) ->
