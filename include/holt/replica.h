@@ -839,6 +839,11 @@ HOLT_API void holt_replica_counters(const struct holt_replica *replica,
 HOLT_API void holt_replica_actors(
   const struct holt_replica *replica,
   void (*visit)(void *user, const struct holt_actor_info *actor), void *user);
+/* Likewise, but absent_ms counts up to now, and not only up to the replica's
+ * last event. */
+HOLT_API void holt_replica_actors_at(
+  const struct holt_replica *replica, const struct holt_time *now,
+  void (*visit)(void *user, const struct holt_actor_info *actor), void *user);
 HOLT_API void holt_replica_peers(
   const struct holt_replica *replica, const struct holt_time *now,
   void (*visit)(void *user, const struct holt_peer_info *peer), void *user);

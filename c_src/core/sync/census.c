@@ -210,6 +210,17 @@ holt_replica_actors(const struct holt_replica *replica,
                                   const struct holt_actor_info *actor),
                     void *user)
 {
+  const struct holt_time last = { .mono_ms = replica->mono_ms };
+  holt_replica_actors_at(replica, &last, visit, user);
+}
+
+void
+holt_replica_actors_at(
+  const struct holt_replica *replica, const struct holt_time *now,
+  void (*visit)(void *user, const struct holt_actor_info *actor), void *user)
+{
+  const uint64_t now_ms =
+    replica->mono_ms + holt_until(now->mono_ms, replica->mono_ms);
   for (const struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {
     if (holt_is_member(actor)) {
@@ -232,9 +243,8 @@ holt_replica_actors(const struct holt_replica *replica,
         .self = actor == replica->self,
         .sight = presence->sight,
         .voucher = voucher != NULL ? &voucher->member : NULL,
-        .absent_ms = holt_present(actor)
-                       ? 0
-                       : replica->mono_ms - presence->absent_since_ms,
+        .absent_ms =
+          holt_present(actor) ? 0 : now_ms - presence->absent_since_ms,
         .reached = presence->reached,
         .shown = actor->shown,
         .caught_up = holt_present(actor) && progress.caught_up &&

@@ -176,7 +176,9 @@ void
 describe_all_members(struct term_writer *writer, struct instance *instance)
 {
   struct shelf list = open_list(writer);
-  holt_replica_actors(instance_replica(instance), gather_any_member, &list);
+  const struct holt_time now = instance_now(instance);
+  holt_replica_actors_at(instance_replica(instance), &now, gather_any_member,
+                         &list);
   close_list(&list);
 }
 
@@ -468,7 +470,7 @@ describe_instance(struct term_writer *writer, const struct commands *commands,
   put_number(&map, "count", instance_count(instance));
   put_key(&map, "actors");
   struct shelf actors = open_list(writer);
-  holt_replica_actors(replica, gather_actor, &actors);
+  holt_replica_actors_at(replica, &now, gather_actor, &actors);
   close_list(&actors);
   put_key(&map, "peers");
   struct shelf peers = open_list(writer);

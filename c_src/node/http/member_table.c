@@ -105,7 +105,8 @@ member_table_step(struct member_table *table, const struct commands *commands,
     if (table->rows == NULL) {
       return false;
     }
-    holt_replica_actors(replica, add_row, table);
+    const struct holt_time now = instance_now(declared->main);
+    holt_replica_actors_at(replica, &now, add_row, table);
     for (size_t i = 1; i < declared->parts_count; i++) {
       holt_replica_actors(instance_replica(declared->parts[i]), add_lag, table);
     }

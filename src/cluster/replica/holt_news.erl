@@ -24,22 +24,27 @@ tell(Name, {news, repaired, Member, Names, Changes, TookMs}) ->
 tell(Name, {news, What, Member, Names, _, _}) ->
     ok = note_change(What, Name),
     _ = may_log(What, Name, Names) andalso say(What, Name, Member, Names),
+    case What =:= absent andalso not is_silent(Name, Names) of
+        true -> ok = holt_cut_off:check(Name);
+        false -> ok
+    end,
     {Event, Metadata} = event(What),
     Measurements = #{count => 1, names => Names},
     holt_bell:tell(Name, Event, Measurements, maps:merge(of_member(Member), Metadata)).
 
-%% The default instance runs on every node, also in applications that never use it.
 -spec may_log(holt_nif:news(), atom(), Names :: non_neg_integer()) -> boolean().
 may_log(What, Name, Names) ->
-    IsSilent =
-        case Name of
-            holt_default -> {Names, holt_nif:count(Name)} =:= {0, 0};
-            'holt_default.groups' -> {Names, holt_nif:count(Name)} =:= {0, 0};
-            %% Its children have names, so the registry logs the same events.
-            'holt_default.processes' -> true;
-            _ -> false
-        end,
-    not IsSilent andalso holt_log:may_say(Name, topic(What)).
+    not is_silent(Name, Names) andalso holt_log:may_say(Name, topic(What)).
+
+%% The default instance runs on every node, also in applications that never use it.
+-spec is_silent(atom(), Names :: non_neg_integer()) -> boolean().
+is_silent(Name, Names) when Name =:= holt_default; Name =:= 'holt_default.groups' ->
+    {Names, holt_nif:count(Name)} =:= {0, 0};
+%% Its children have names, so the registry logs the same events.
+is_silent('holt_default.processes', _Names) ->
+    true;
+is_silent(_Name, _Names) ->
+    false.
 
 %% The routine events are logged at level info, and must not crowd out the warnings about members.
 -spec topic(holt_nif:news()) -> members | member_events.
