@@ -127,7 +127,9 @@
   XX(109, MEETING_HEALS, "a first meeting counts as the end of a netsplit")    \
   XX(110, WOKEN_WRITES, "a replaced child writes after a pause")               \
   XX(111, TAKEOVER_SWAPS, "a takeover beats the owner's unconfirmed claim")    \
-  XX(112, EQUAL_MISSED, "a write of an equal value counts as a change")
+  XX(112, EQUAL_MISSED, "a write of an equal value counts as a change")        \
+  XX(113, OLD_STATUS, "an overtaken status takes back an acknowledgement")     \
+  XX(115, STRANGER_UNHEARD, "a claim is confirmed before a stranger reports")
 
 /* True in the build of that mutant only. */
 #define holt_mutant(name) (HOLT_MUTANT == HOLT_MUTANT_##name)

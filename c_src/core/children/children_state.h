@@ -377,6 +377,9 @@ void holt__settling_woke(struct holt_replica *replica);
 /* Notes whether this member has a majority. */
 void holt__settling_look(struct holt_replica *replica);
 
+/* Whether a peer may yet turn out to have a history that needs a check. */
+bool holt__settling_awaits_stranger(const struct holt_replica *replica);
+
 /* Advances the rounds; returns when the next one begins, or UINT64_MAX. */
 void holt__settling_poll(struct holt_replica *replica,
                          const struct holt_time *now);

@@ -89,6 +89,19 @@ holt__settling_look(struct holt_replica *replica)
   }
 }
 
+/* A stranger's voter state arrives before its first status, which shows whether
+ * this member has been away.  Other peers can form a majority in between. */
+bool
+holt__settling_awaits_stranger(const struct holt_replica *replica)
+{
+  const struct holt_peer *peer = replica->peers;
+  while (peer != NULL && peer->stranger != HOLT_STRANGER_ALONE &&
+         peer->stranger != HOLT_STRANGER_OLDER) {
+    peer = peer->next;
+  }
+  return peer != NULL && is_required(replica) && !holt_mutant(STRANGER_UNHEARD);
+}
+
 /*--------------------------------------------------------------------
  * Rounds */
 
@@ -141,7 +154,8 @@ has_heard(const struct holt_replica *replica)
   const struct holt_settling *const settling = settling_of(replica);
   return holt_mutant(SETTLED_UNHEARD) ||
          holt_map_caught_up(replica, settling->seq) ||
-         (!settling->away && holt__majority_answered(replica, settling->seq));
+         (!settling->away && !holt__settling_awaits_stranger(replica) &&
+          holt__majority_answered(replica, settling->seq));
 }
 
 void

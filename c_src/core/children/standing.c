@@ -299,7 +299,7 @@ holt__standing_poll(struct holt_replica *replica, size_t *budget)
   }
   note_delay(replica);
   if (children->asked != 0 && !holt__is_waking(replica) &&
-      most_agree(replica)) {
+      most_agree(replica) && !holt__settling_awaits_stranger(replica)) {
     note_agreement(replica);
   }
   if (wants_to_confirm(children) && confirm_some(replica, budget)) {

@@ -54,6 +54,50 @@ first_meeting_causes_a_check_only_if_the_peer_has_had_a_child(void)
   }
 }
 
+static bool
+passes_only_hellos_to_last(struct pair *pair, unsigned from, unsigned to,
+                           const struct holt_effect *effect)
+{
+  (void)pair;
+  (void)from;
+  return to == 3 && effect->type != HOLT_EFFECT_HELLO;
+}
+
+static bool
+loses_statuses_of_first(struct pair *pair, unsigned from, unsigned to,
+                        const struct holt_effect *effect)
+{
+  (void)pair;
+  return from == 0 && to == 3 && effect->bytes[0] == HOLT_PACKET_MAP_STATUS;
+}
+
+/* End 3 adopts the cluster's voters from end 0, and agrees with the others. */
+static void
+claim_is_checked_also_if_the_first_status_is_late(void)
+{
+  struct hosts f;
+  begin(&f, 4, 3);
+  CU_ASSERT_EQUAL(hosts_start(&f, 0, FIRST), 0);
+  CU_ASSERT_EQUAL(hosts_start(&f, 3, OWN), 0);
+  f.pair.filter = passes_only_hellos_to_last;
+  for (unsigned at = 0; at < 3; at++) {
+    CU_ASSERT_EQUAL(pair_connect(&f.pair, at, 3), 0);
+  }
+  hosts_run(&f);
+  /* With the first report alone, end 3 would count itself into a minority. */
+  f.pair.filter = loses_statuses_of_first;
+  for (unsigned at = 0; at < 3; at++) {
+    pair_peer(&f.pair, at, 3)->voters_due = true;
+    CU_ASSERT(pair_step(&f.pair, at));
+  }
+  hosts_wait(&f, 1500);
+  CU_ASSERT_FALSE(is_confirmed(&f, 3, OWN));
+  f.pair.filter = NULL;
+  hosts_wait(&f, 2000);
+  CU_ASSERT_EQUAL(hosts_verdict(&f, 3, OWN), HOLT_VERDICT_SUSPECT);
+  hosts_deinit(&f);
+}
+
 static void
 owner_beats_a_takeover_when_no_claim_can_be_confirmed(void)
 {
@@ -85,5 +129,6 @@ test_exposure_suite(void)
   CU_pSuite suite = CU_add_suite("exposure", NULL, NULL);
   CU_ADD_TEST(suite,
               first_meeting_causes_a_check_only_if_the_peer_has_had_a_child);
+  CU_ADD_TEST(suite, claim_is_checked_also_if_the_first_status_is_late);
   CU_ADD_TEST(suite, owner_beats_a_takeover_when_no_claim_can_be_confirmed);
 }
