@@ -129,7 +129,11 @@
   XX(111, TAKEOVER_SWAPS, "a takeover beats the owner's unconfirmed claim")    \
   XX(112, EQUAL_MISSED, "a write of an equal value counts as a change")        \
   XX(113, OLD_STATUS, "an overtaken status takes back an acknowledgement")     \
-  XX(115, STRANGER_UNHEARD, "a claim is confirmed before a stranger reports")
+  XX(114, OLD_VOTERS, "an overtaken voter state takes back a vote")            \
+  XX(115, STRANGER_UNHEARD, "a claim is confirmed before a stranger reports")  \
+  XX(116, ADOPTED_SILENTLY, "an adopted voter state is not answered")          \
+  XX(117, FEW_UNRELAYED, "fewer than four voters do not relay a change")       \
+  XX(118, OWNER_UNTOLD, "a vote does not reach the ballot's owner")
 
 /* True in the build of that mutant only. */
 #define holt_mutant(name) (HOLT_MUTANT == HOLT_MUTANT_##name)

@@ -6,9 +6,10 @@
  * current voters.  So a healthy cluster stops counting dead nodes, and a
  * minority cannot vote in newcomers.
  *
- *     voters.c     counts votes; releases the votes of departed members
- *     seating.c    chooses the next voter set
- *     reconfig.c   agrees on it with the peers
+ *     voters.c          counts votes; releases the votes of departed members
+ *     seating.c         chooses the next voter set
+ *     reconfig.c        agrees on it with the peers
+ *     voter_reports.c   exchanges the state of that agreement
  *
  * A replica that has met no peer has no voter set (epoch 0), and counts the
  * members it knows. */
@@ -122,11 +123,27 @@ void holt__reconfig_changed(struct holt_replica *replica);
 void holt__reconfig_poll(struct holt_replica *replica,
                          const struct holt_time *now);
 
+/* Never 0, which stands for a peer that has not reported. */
+uint64_t holt__reconfig_digest(const struct holt_term *term,
+                               const struct holt_voter_set *current,
+                               const struct holt_voter_set *next);
+
+/* Takes what is new in the state that a peer has just reported. */
+void holt__reconfig_adopt(struct holt_replica *replica, struct holt_peer *peer,
+                          const struct holt_term *term,
+                          struct holt_voter_set *current,
+                          struct holt_voter_set *next);
+
+/* voter_reports.c */
+
 /* A session has begun; a vector has been sent, so it is time to retransmit. */
 void holt__reconfig_session(const struct holt_replica *replica,
                             struct holt_peer *peer, struct holt_actor *actor);
 void holt__reconfig_retry(const struct holt_replica *replica,
                           struct holt_peer *peer);
+
+/* Does that for all peers, ahead of the news that a member is lost. */
+void holt__reconfig_member_lost(const struct holt_replica *replica);
 
 bool holt__reconfig_send(struct holt_replica *replica, struct holt_peer *peer,
                          struct holt_effect *effect, uint64_t now_ms);

@@ -8,7 +8,7 @@
 %% The other node's packer hands them to their replica processes.
 %%
 %% So a routine message can be overtaken, and is dropped if the connection is stuck.  The protocol
-%% tolerates both, and repeats it.
+%% tolerates both, and repeats it.  The simulator holds back the same messages, in `map_world.c'.
 -module(holt_packer).
 
 -behaviour(gen_server).

@@ -330,6 +330,21 @@ sim_core_actor_in(const uint8_t *bytes, size_t size)
 }
 
 bool
+sim_core_is_routine(const uint8_t *bytes, size_t size)
+{
+  const size_t size_max = 1024;
+  const uint8_t asks_for_vector = 0x02;
+  if (size < 2 || size > size_max) {
+    return false;
+  }
+  if (bytes[0] == HOLT_PACKET_VOTERS) {
+    return (bytes[1] & asks_for_vector) == 0;
+  }
+  return bytes[0] == HOLT_PACKET_ACK || bytes[0] == HOLT_PACKET_VECTOR ||
+         bytes[0] == HOLT_PACKET_MAP_STATUS;
+}
+
+bool
 sim_core_is_end(const uint8_t *bytes, size_t size, uint64_t *at)
 {
   if (size < 11) {

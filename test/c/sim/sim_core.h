@@ -96,6 +96,9 @@ const char *sim_core_sight(enum holt_sight sight);
  * echo.  0: none. */
 uint64_t sim_core_actor_in(const uint8_t *bytes, size_t size);
 
+/* Whether holt_packer may hold this body back: its is_routine/1. */
+bool sim_core_is_routine(const uint8_t *bytes, size_t size);
+
 /* A delta from *at to there: that is all there is. */
 bool sim_core_is_end(const uint8_t *bytes, size_t size, uint64_t *at);
 uint64_t sim_core_number_in(const uint8_t *bytes, size_t size);

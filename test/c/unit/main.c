@@ -96,6 +96,7 @@
   XX(voters_packet)                                                            \
   XX(seating)                                                                  \
   XX(reconfig)                                                                 \
+  XX(voter_reports)                                                            \
   XX(hostile)
 
 #define SUITE_DECLARE(noun) void test_##noun##_suite(void);

@@ -169,6 +169,8 @@ take_packet(struct map_world *world, unsigned at, unsigned from,
     sim_core_describe(open, text, sizeof text);
     map_trace(world, "n%u <- n%u %s", at, from, text);
   }
+  node->is_awaited =
+    node->is_awaited || !sim_core_is_routine(message->bytes, message->size);
   apply(world, at, open);
   holt_message_close(open);
 }
@@ -254,6 +256,7 @@ poll(struct map_world *world, unsigned at)
   map_touched(world, at);
   const bool idle = effect.type == HOLT_EFFECT_NONE;
   if (idle) {
+    node->is_awaited = false;
     /* Without memory it may ask for the same again. */
     const bool poor =
       world->options.nomem_permille > 0 || world->now_ms < node->short_ms;

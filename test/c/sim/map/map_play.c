@@ -110,6 +110,7 @@ map_script_draw(struct map_script *script, const struct map_game *game,
       .pause_ms = prng_below(&prng, pause_max_ms),
     };
   }
+  script->options.packed_percent = prng_chance(&prng, 1, 2) ? 30 : 0;
 }
 
 /*--------------------------------------------------------------------
@@ -209,15 +210,16 @@ map_script_print(const struct map_script *script)
 {
   const struct map_options *const options = &script->options;
   const struct holt_tuning *const tuning = &options->tuning;
-  fprintf(stderr,
-          "%u nodes, %u keys, delay %" PRIu64 " ms, budget %zu, meddle %u%%, "
-          "busy %u%%, nomem %u/1000,\nmessage %zu, window %zu, vectors %" PRIu64
-          " ms, forget %" PRIu64 " ms, clock %" PRIu64 " ms\n",
-          options->nodes, options->keys, options->delay_max_ms,
-          options->budget_max, options->meddle_percent, options->busy_percent,
-          options->nomem_permille, tuning->message_bytes_max,
-          tuning->window_bytes, tuning->vector_interval_ms,
-          tuning->forget_after_ms, tuning->clock_bound_ms);
+  fprintf(
+    stderr,
+    "%u nodes, %u keys, delay %" PRIu64 " ms, budget %zu, meddle %u%%, "
+    "busy %u%%, packed %u%%, nomem %u/1000,\nmessage %zu, window %zu, vectors "
+    "%" PRIu64 " ms, forget %" PRIu64 " ms, clock %" PRIu64 " ms\n",
+    options->nodes, options->keys, options->delay_max_ms, options->budget_max,
+    options->meddle_percent, options->busy_percent, options->packed_percent,
+    options->nomem_permille, tuning->message_bytes_max, tuning->window_bytes,
+    tuning->vector_interval_ms, tuning->forget_after_ms,
+    tuning->clock_bound_ms);
   for (unsigned i = 0; i < script->count; i++) {
     const struct map_step *const step = &script->steps[i];
     if (!step->skip) {

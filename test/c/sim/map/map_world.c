@@ -7,6 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "sim_core.h"
+
+/* The longest window of holt_packer. */
+#define PACKED_MS_MAX 40u
+
 /* A link may be noticed to be gone so late. */
 #define DOWN_MS_MAX 60u
 
@@ -65,15 +70,37 @@ map_time(const struct map_world *world, unsigned at)
 /*--------------------------------------------------------------------
  * Wires */
 
+/* Behind all messages that are due by then. */
+static void
+wire_insert(struct map_wire *wire, uint64_t at_ms, struct map_message *message)
+{
+  struct map_message **link = &wire->first;
+  while (*link != NULL && (*link)->at_ms <= at_ms) {
+    link = &(*link)->next;
+  }
+  message->at_ms = at_ms;
+  message->next = *link;
+  *link = message;
+}
+
 static void
 wire_put(struct map_world *world, unsigned from, unsigned to, uint64_t at_ms,
          struct map_message *message)
 {
   struct map_wire *const wire = &world->wires[from][to];
   wire->last_ms = at_ms > wire->last_ms ? at_ms : wire->last_ms;
-  message->at_ms = wire->last_ms;
-  *wire->end = message;
-  wire->end = &message->next;
+  wire_insert(wire, wire->last_ms, message);
+}
+
+/* The message overtakes none that went directly, and holds none back. */
+static void
+wire_put_packed(struct map_world *world, struct map_wire *wire,
+                struct map_message *message)
+{
+  const uint64_t at_ms = world->now_ms +
+                         map_below(world, world->options.delay_max_ms + 1) +
+                         map_below(world, PACKED_MS_MAX + 1);
+  wire_insert(wire, at_ms > wire->last_ms ? at_ms : wire->last_ms, message);
 }
 
 /* What is to come later than that never comes. */
@@ -86,7 +113,6 @@ wire_cut(struct map_wire *wire, uint64_t after_ms)
   }
   struct map_message *message = *link;
   *link = NULL;
-  wire->end = link;
   wire->last_ms = after_ms;
   while (message != NULL) {
     struct map_message *const next = message->next;
@@ -108,6 +134,35 @@ message_new(const struct map_world *world, unsigned from, enum map_kind kind,
                                    .size = size };
   memcpy(message->sender, world->nodes[from].name, sizeof message->sender);
   return message;
+}
+
+/* What a peer awaits goes directly (holt_replica), and so do the last
+ * messages of an instance that ends (holt_goodbye). */
+static bool
+may_pack(const struct map_node *node)
+{
+  return !node->is_awaited && node->replica->goodbye != HOLT_GOODBYE_ENDED;
+}
+
+static bool
+is_packed(struct map_world *world, const uint8_t *body, size_t size)
+{
+  return sim_core_is_routine(body, size) &&
+         map_percent(world, world->options.packed_percent);
+}
+
+void
+map_send_wrapped(struct map_world *world, unsigned from, unsigned to,
+                 const uint8_t *bytes, size_t head, size_t size)
+{
+  if (!world->linked[from][to] ||
+      !is_packed(world, bytes + head, size - head)) {
+    (void)map_send(world, from, to, MAP_WORD, NULL, bytes, size);
+    return;
+  }
+  struct map_message *const message = message_new(world, from, MAP_WORD, size);
+  memcpy(message->bytes, bytes, size);
+  wire_put_packed(world, &world->wires[from][to], message);
 }
 
 bool
@@ -136,6 +191,9 @@ map_send(struct map_world *world, unsigned from, unsigned to,
     message->at_ms = wire->first->at_ms;
     message->next = wire->first;
     wire->first = message;
+  } else if (kind == MAP_PACKET && may_pack(&world->nodes[from]) &&
+             is_packed(world, bytes, size)) {
+    wire_put_packed(world, wire, message);
   } else {
     wire_put(world, from, to,
              world->now_ms + map_below(world, world->options.delay_max_ms + 1),
@@ -364,9 +422,6 @@ next_do(struct map_world *world, const struct next *next)
   struct map_wire *const wire = &world->wires[next->from][next->at];
   struct map_message *const message = wire->first;
   wire->first = message->next;
-  if (wire->first == NULL) {
-    wire->end = &wire->first;
-  }
   wire->delivered++;
   map_take(world, next->at, next->from, message);
   free(message);
@@ -418,9 +473,6 @@ map_world_init(struct map_world *world, uint64_t seed,
   prng_init(&world->prng, seed);
   map_twin_init(&world->twin, options->keys);
   for (unsigned i = 0; i < options->nodes; i++) {
-    for (unsigned j = 0; j < options->nodes; j++) {
-      world->wires[i][j].end = &world->wires[i][j].first;
-    }
     if ((options->absent >> i & 1) == 0) {
       (void)map_start(world, i);
     }

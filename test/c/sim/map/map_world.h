@@ -15,7 +15,8 @@
  * struct map_use: map_entries is for maps, child_use (child_world.h) for
  * children, whose records are entries of a map.  All else is the same.
  *
- * A wire keeps the order, as Erlang's do; what is on it when it is cut may be
+ * A wire keeps the order, as Erlang's do, except that a routine packet may wait
+ * in holt_packer and be overtaken.  What is on a wire when it is cut may be
  * lost.  That a link has come or gone travels on it, too.  The next event is
  * the earliest of all that wires and nodes have to do: there are so few that
  * they are looked through.  All is drawn from one seed.
@@ -72,8 +73,7 @@ struct map_message {
 
 struct map_wire {
   struct map_message *first;
-  struct map_message **end;
-  uint64_t last_ms;      /* Nothing overtakes. */
+  uint64_t last_ms;      /* Of the last message that nothing overtakes. */
   uint64_t held_from_ms; /* What is due in this period arrives at its end. */
   uint64_t held_until_ms;
   uint64_t delivered;
@@ -134,6 +134,7 @@ struct map_node {
   uint64_t resume_ms; /* It has said that it pauses; 0: no. */
   uint64_t frozen_ms; /* It does nothing until then. */
   uint64_t short_ms;  /* It gets no memory until then. */
+  bool is_awaited;    /* What it sends next is not packed. */
   unsigned goodbyes;  /* Polls since it has said that it goes; 0: it stays. */
   struct map_name *told; /* By key: what it has been told is there. */
   size_t told_count;
@@ -176,6 +177,7 @@ struct map_options {
   unsigned meddle_percent; /* Something is written between two slices. */
   unsigned busy_percent;
   unsigned loss_percent;   /* Packets are lost, repeated or reordered. */
+  unsigned packed_percent; /* Routine packets wait, and are overtaken. */
   unsigned nomem_permille; /* Of calls in which a request is refused. */
   struct holt_tuning tuning;
 };
@@ -251,6 +253,10 @@ void map_evict(struct map_world *world, unsigned at, unsigned other);
 bool map_send(struct map_world *world, unsigned from, unsigned to,
               enum map_kind kind, const uint8_t *header, const uint8_t *bytes,
               size_t size);
+
+/* Sends a word that has another replica's packet after `head` bytes. */
+void map_send_wrapped(struct map_world *world, unsigned from, unsigned to,
+                      const uint8_t *bytes, size_t head, size_t size);
 
 /*--------------------------------------------------------------------
  * map_host.c */

@@ -175,7 +175,11 @@ send_to(struct map_world *world, unsigned at, unsigned to,
   unsigned copies = map_percent(world, loss) ? 0 : 1;
   copies += map_percent(world, loss) ? 1 : 0;
   for (; copies > 0; copies--) {
-    (void)map_send(world, at, to, MAP_WORD, NULL, bytes, head + effect->size);
+    if (is_hello) {
+      (void)map_send(world, at, to, MAP_WORD, NULL, bytes, head + effect->size);
+    } else {
+      map_send_wrapped(world, at, to, bytes, head, head + effect->size);
+    }
   }
   free(bytes);
 }

@@ -395,6 +395,7 @@ play(uint64_t seed, bool tracing, void *total, char *failure)
   const bool deploys = seed % 2 == 0;
   world->options.delay_max_ms = 1 + below(&game, deploys ? 20 : 60);
   world->options.busy_percent = below(&game, 2) * 5;
+  world->options.packed_percent = below(&game, 2) * 30;
   map_run(world, STABLE_MS);
   game.founder = world->nodes[0].replica->voting.term.founder;
   for (unsigned at = 1 + below(&game, NODES - 1); at < NODES; at++) {

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <CUnit/CUnit.h>
 
+#include <holt/map.h>
+
 #include "support/hosts.h"
 
 /* All that ran at one that is gone runs at once at the others, each child at
@@ -24,6 +26,38 @@ survivors_share_the_children(void)
   CU_ASSERT(hosts_all_once(&f, 100));
   CU_ASSERT_EQUAL(f.doubles, 0);
   hosts_deinit(&f);
+}
+
+/* The other member cannot reach the newcomer, and gets its claims with a write
+ * of this one. */
+static void
+join_at_one_member(unsigned member)
+{
+  struct hosts f;
+  hosts_init(&f, 3, 2);
+  for (unsigned at = 0; at < 3; at++) {
+    f.pair.replica[at]->tuning.takeover_ms = 100;
+    f.pair.replica[at]->tuning.vector_interval_ms = 5000;
+  }
+  hosts_wait(&f, 3000);
+  CU_ASSERT_EQUAL(pair_connect(&f.pair, member, 2), 0);
+  for (unsigned child = 0; child < 20; child++) {
+    CU_ASSERT_EQUAL(hosts_start(&f, 2, child), 0);
+  }
+  hosts_wait(&f, 10);
+  CU_ASSERT_EQUAL(holt_map_fence(f.pair.replica[member]), 0);
+  const uint64_t written = holt_map_written(f.pair.replica[1 - member]);
+  hosts_wait(&f, 10000);
+  CU_ASSERT_EQUAL(holt_map_written(f.pair.replica[1 - member]), written);
+  CU_ASSERT_EQUAL(hosts_count(&f, 2, 20), 20);
+  hosts_deinit(&f);
+}
+
+static void
+child_of_an_unseen_newcomer_is_not_taken_over(void)
+{
+  join_at_one_member(0);
+  join_at_one_member(1);
 }
 
 /* Of two in line the second takes over what the first has not, once he has
@@ -181,6 +215,7 @@ test_vacancy_suite(void)
 {
   CU_pSuite suite = CU_add_suite("vacancy", NULL, NULL);
   CU_ADD_TEST(suite, survivors_share_the_children);
+  CU_ADD_TEST(suite, child_of_an_unseen_newcomer_is_not_taken_over);
   CU_ADD_TEST(suite, next_in_line_waits);
   CU_ADD_TEST(suite, all_wait_for_the_first);
   CU_ADD_TEST(suite, ended_does_not_come_back);

@@ -129,6 +129,25 @@ newcomers_wait_until_the_voters_see_them(void)
   maps_deinit(&f);
 }
 
+/* Two absent newcomers would be half of the voters. */
+static void
+voter_sees_newcomers_through_a_relay_before_they_vote(void)
+{
+  for (unsigned host = 0; host < 2; host++) {
+    struct maps f;
+    sides_begin(&f, HOLT_POLICY_UNIQUE_KEEP_NEWEST, 2);
+    pair_wait(&f.pair, 100); /* Until just after the periodic vectors. */
+    CU_ASSERT_EQUAL(pair_connect(&f.pair, host, 2), 0);
+    CU_ASSERT_EQUAL(pair_connect(&f.pair, host, 3), 0);
+    for (unsigned step = 0; step < 300; step++) {
+      pair_wait(&f.pair, 10);
+      CU_ASSERT(sides_quorate(&f, "yy"));
+    }
+    CU_ASSERT(sides_votes(&f, 1 - host, 4, 4));
+    maps_deinit(&f);
+  }
+}
+
 static void
 interrupted_proposal_counts_and_is_completed(void)
 {
@@ -175,6 +194,7 @@ test_reconfig_suite(void)
   CU_ADD_TEST(suite, older_cluster_keeps_its_voters);
   CU_ADD_TEST(suite, one_half_admits_newcomers);
   CU_ADD_TEST(suite, newcomers_wait_until_the_voters_see_them);
+  CU_ADD_TEST(suite, voter_sees_newcomers_through_a_relay_before_they_vote);
   CU_ADD_TEST(suite, interrupted_proposal_counts_and_is_completed);
   CU_ADD_TEST(suite, protocol_1_peers_have_votes);
 }

@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include <string.h>
+
 #include <CUnit/CUnit.h>
 
 #include "heap.h"
@@ -88,6 +90,82 @@ most_vectors_need_no_ack(void)
   pair_end(&f.pair, &f.heap);
 }
 
+struct held {
+  uint8_t bytes[256];
+  size_t size;
+};
+
+static bool
+copies_vector_of_second(struct pair *pair, unsigned from, unsigned to,
+                        const struct holt_effect *effect)
+{
+  struct held *const held = pair->user;
+  (void)to;
+  if (from == 1 && effect->bytes[0] == HOLT_PACKET_VECTOR) {
+    CU_ASSERT_FATAL(effect->size <= sizeof held->bytes);
+    memcpy(held->bytes, effect->bytes, effect->size);
+    held->size = effect->size;
+  }
+  return false;
+}
+
+/* The clock step wakes end 0, and end 1 answers with a final vector. */
+static void
+overtaken_final_vector_is_corrected(void)
+{
+  struct fixture f;
+  struct held held;
+  fixture_init(&f);
+  watch(&f, 1);
+  CU_ASSERT(rests(&f));
+  f.pair.user = &held;
+  f.pair.filter = copies_vector_of_second;
+  f.pair.skew_ms[0] += 1000;
+  CU_ASSERT(rests(&f));
+  f.pair.filter = NULL;
+  CU_ASSERT_EQUAL(pair_register(&f.pair, 0, "name", 1), 0);
+  CU_ASSERT(rests(&f));
+  CU_ASSERT_EQUAL(pair_apply_from(&f.pair, 1, 0, held.bytes, held.size), 0);
+  CU_ASSERT_FALSE(holt_replica_in_sync(f.pair.replica[0]));
+  CU_ASSERT(rests(&f));
+  CU_ASSERT(holt_replica_in_sync(f.pair.replica[0]));
+  pair_end(&f.pair, &f.heap);
+}
+
+static bool
+loses_all_of_first(struct pair *pair, unsigned from, unsigned to,
+                   const struct holt_effect *effect)
+{
+  (void)pair;
+  (void)to;
+  (void)effect;
+  return from == 0;
+}
+
+/* Nothing but the vector's flag differs, and an answer of the peer that does
+ * not have it must not end the repeats. */
+static void
+end_of_a_member_is_repeated_until_it_arrives(void)
+{
+  struct fixture f;
+  pair_begin(&f.pair, &f.heap, HOLT_POLICY_MAP, 3, 3);
+  watch(&f, 0);
+  watch(&f, 1);
+  pair_disconnect(&f.pair, 0, 2);
+  pair_disconnect(&f.pair, 1, 2);
+  pair_wait(&f.pair, 30000);
+  CU_ASSERT(rests(&f));
+  f.pair.filter = loses_all_of_first;
+  holt__actor_end(f.pair.replica[0], pair_copy(&f.pair, 0, 2));
+  pair_wait(&f.pair, 1100);
+  pair_peer(&f.pair, 1, 0)->vector_at_ms = 0;
+  pair_wait(&f.pair, 100);
+  f.pair.filter = NULL;
+  pair_wait(&f.pair, 1000);
+  CU_ASSERT(pair_copy(&f.pair, 1, 2)->ended);
+  pair_end(&f.pair, &f.heap);
+}
+
 void test_rest_suite(void);
 
 void
@@ -98,4 +176,6 @@ test_rest_suite(void)
   CU_ADD_TEST(suite, change_is_repeated_until_it_arrives);
   CU_ADD_TEST(suite, clock_step_is_reported);
   CU_ADD_TEST(suite, most_vectors_need_no_ack);
+  CU_ADD_TEST(suite, overtaken_final_vector_is_corrected);
+  CU_ADD_TEST(suite, end_of_a_member_is_repeated_until_it_arrives);
 }
