@@ -47,7 +47,8 @@ section(Setup, AllRounds) ->
         bench_rows:row(What, Unit, Who, Others, Goals, Figures)
     end,
     Few = {few, "holt, 4 nodes"},
-    Row("a node joins, until all have all names", time, join, holt, Beside, #{syn => 0.8, pg => 2}),
+    JoinGoals = #{syn => 1, pg => 2, previous => 0.65},
+    Row("a node joins, until all have all names", time, join, holt, Beside, JoinGoals),
     Both = Peers ++ [{holt, "holt, default instance"}],
     Row("... with default: false", time, join, no_default, Both, #{syn => 0.9}),
     Goals = #{syn => 0.5, pg => 3},

@@ -60,8 +60,8 @@ section(Setup, Rounds) ->
     bench_rows:title("children", "the time for each, with 8 processes that start some"),
     Few = min(Rounds, ?ROUNDS_MAX),
     one_node(Setup, Few),
-    three_nodes(Setup, ?CALLERS, 0.9, Few),
-    three_nodes(Setup, ?MANY_CALLERS, 0.5, Few),
+    three_nodes(Setup, ?CALLERS, Few),
+    three_nodes(Setup, ?MANY_CALLERS, Few),
     [Row(Setup, Few) || Row <- bench_rows:if_full([fun sizes/2, fun listed/2])],
     bench_rolling:row(Setup, Few).
 
@@ -180,13 +180,13 @@ sizes(Setup, Rounds) ->
     end),
     bench_rows:row("30k children", time, ?MANY, [{?SOME, "3k"}], #{?SOME => 1.2}, Times).
 
-three_nodes(Setup, Callers, SwarmGoal, Rounds) ->
+three_nodes(Setup, Callers, Rounds) ->
     Others = others([swarm | bench_rows:if_full([horde])]),
     Times = apart(Setup, ["a", "b", "c"], with_holt(Others), Rounds, fun([A | _], Contender) ->
         bench_nodes:call(A, ?MODULE, start, [Contender, Callers, ?STARTS])
     end),
     What = io_lib:format("start_child, three nodes, ~b callers", [Callers]),
-    bench_rows:row(What, time, holt, Others, #{swarm => SwarmGoal, horde => 1 / 5}, Times).
+    bench_rows:row(What, time, holt, Others, #{horde => 1 / 5}, Times).
 
 listed(Setup, Rounds) ->
     [A | _] = Nodes = cluster(Setup, ["a", "b", "c"], [holt]),

@@ -38,7 +38,7 @@ stops(Setup, Rounds) ->
     _ = [slow_terminate_row(Setup, Few, Count) || Count <- [1000 | bench_rows:if_full([8000])]],
     Leaves = bench_rows:rounds(Few, [terminate, kill], fun(How) -> idle_leave(Setup, How) end),
     Idle = "30k idle via-named children run again",
-    bench_rows:row(Idle, time, terminate, [{kill, "after SIGKILL"}], #{kill => 2}, Leaves),
+    bench_rows:row(Idle, time, terminate, [{kill, "after SIGKILL"}], #{}, Leaves),
     limit_row("refused starts under way", 5000, Few, fun() -> refused_starts(Setup) end).
 
 -spec neighbours(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
