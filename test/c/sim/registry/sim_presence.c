@@ -411,6 +411,10 @@ check_unreached(struct sim *sim, unsigned at, const struct sim_copy *copy,
   if (since_ms < node->presence.stirred_ms) {
     since_ms = node->presence.stirred_ms;
   }
+  /* That is noted only at events, and a freeze may end long after the last. */
+  if (since_ms < node->frozen_until_ms) {
+    since_ms = node->frozen_until_ms;
+  }
   if (since_ms < node->presence.muted_ms[log->node]) {
     since_ms = node->presence.muted_ms[log->node];
   }
