@@ -64,7 +64,14 @@ defmodule Holt.MixProject do
       package: package(),
       docs: fn -> elem(Code.eval_file("docs/ex_doc.exs", __DIR__), 0) end,
       deps: deps(Mix.env())
-    ]
+    ] ++ xref()
+  end
+
+  # Holt.FromHorde calls these if the user's project has them. Elixir 1.14 leaves them on the code
+  # path while it compiles holt, and warns that holt does not depend on them.
+  defp xref do
+    horde = [DeltaCrdt, Horde.Cluster, Horde.DynamicSupervisor, Horde.NodeListener, Horde.Registry]
+    if Version.match?(System.version(), "< 1.15.0"), do: [xref: [exclude: horde]], else: []
   end
 
   def application do

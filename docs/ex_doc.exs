@@ -80,6 +80,7 @@ end
   groups_for_extras: groups,
   skip_code_autolink_to: internal?,
   groups_for_modules: [
+    "Moving from Horde": ~r/^Holt\.FromHorde/,
     Entities: ~r/^Holt\.(Entity|Store|Context)/,
     "Phoenix and Ecto": [Holt.Migration, Holt.Plug.Ready, Holt.LiveDashboard],
     Processes: [Holt, Holt.Singleton, Holt.Names, Holt.Supervisor, Holt.DynamicSupervisor],
