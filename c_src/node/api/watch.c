@@ -7,12 +7,7 @@
 #include "api/lookup.h"
 #include "base/log.h"
 #include "dist/handshake.h"
-
-/* The words of a reference: the number, and a mark that those of monitors have
- * not. */
-#define REF_WORDS 3u
-#define REF_FIRST_BITS 18u
-#define REF_MARK 0x77617463u
+#include "dist/ref.h"
 
 /* Of a log, in a piece of work. */
 #define FORGET_CHANGES 1024u
@@ -57,29 +52,14 @@ void
 watch_put_ref(struct term_writer *writer, const struct dist *dist,
               uint64_t number)
 {
-  const uint32_t words[REF_WORDS] = {
-    (uint32_t)(number & ((1u << REF_FIRST_BITS) - 1)),
-    (uint32_t)(number >> REF_FIRST_BITS),
-    REF_MARK,
-  };
-  const char *const node = dist_name(dist);
-  term_put_reference(writer, term_slice(node, strlen(node)),
-                     dist_creation(dist), words, REF_WORDS);
+  ref_put(writer, dist, REF_COMMANDS, number);
 }
 
 uint64_t
 watch_number(const struct dist *dist, struct term_slice ref)
 {
   struct holt_etf_reader reader = term_reader(ref);
-  struct holt_etf_token token;
-  if (holt_etf_next(&reader, &token) != 0 || token.type != HOLT_ETF_REFERENCE ||
-      token.words_count != REF_WORDS || token.words[2] != REF_MARK ||
-      token.creation != dist_creation(dist) ||
-      !term_slice_is(term_slice(token.node, token.node_size),
-                     dist_name(dist))) {
-    return 0;
-  }
-  return (uint64_t)token.words[0] | (uint64_t)token.words[1] << REF_FIRST_BITS;
+  return ref_read(&reader, dist, REF_COMMANDS);
 }
 
 /*--------------------------------------------------------------------

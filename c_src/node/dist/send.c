@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "dist/dist_state.h"
+#include "dist/ref.h"
 
 /* A process of a peer that one of ours watches. */
 struct monitor {
@@ -13,11 +14,6 @@ struct monitor {
   size_t target_size;
   uint8_t target[]; /* A term: a pid, or an atom. */
 };
-
-/* How the number of a monitor is spread over the words of its reference: 18
- * bits in the first, for that is all a first word could once hold. */
-#define REF_WORDS 3u
-#define REF_FIRST_BITS 18u
 
 static const uint8_t empty_atom[] = { 119, 0 };
 
@@ -248,16 +244,9 @@ static void
 put_monitor(struct dist *dist, enum control_op op,
             const struct monitor *monitor)
 {
-  const uint64_t number = monitor->number;
-  const uint32_t words[REF_WORDS] = {
-    (uint32_t)(number & ((1u << REF_FIRST_BITS) - 1)),
-    (uint32_t)(number >> REF_FIRST_BITS),
-    (uint32_t)(number >> (REF_FIRST_BITS + 32)),
-  };
   struct term_writer *const scratch = &dist->scratch;
   const size_t pid_size = send_own_pid(dist, monitor->watcher).size;
-  term_put_reference(scratch, term_slice(dist->name, strlen(dist->name)),
-                     dist->self.creation, words, REF_WORDS);
+  ref_put(scratch, dist, REF_MONITORS, monitor->number);
   /* What is missing after an error is never sent: send_frame() sees it. */
   const struct term_slice both = term_writer_slice(scratch);
   const struct term_slice elements[] = {
@@ -350,17 +339,8 @@ void
 monitor_fire(struct dist_peer *peer, struct term_slice ref,
              struct term_slice reason)
 {
-  const struct dist *dist = peer->dist;
   struct holt_etf_reader reader = term_reader(ref);
-  struct holt_etf_token token;
-  if (holt_etf_next(&reader, &token) != 0 || token.type != HOLT_ETF_REFERENCE ||
-      token.words_count != REF_WORDS || token.creation != dist->self.creation ||
-      !term_slice_is(term_slice(token.node, token.node_size), dist->name)) {
-    return;
-  }
-  const uint64_t number = (uint64_t)token.words[0] |
-                          (uint64_t)token.words[1] << REF_FIRST_BITS |
-                          (uint64_t)token.words[2] << (REF_FIRST_BITS + 32);
+  const uint64_t number = ref_read(&reader, peer->dist, REF_MONITORS);
   struct monitor *monitor = monitor_find(peer, number);
   if (monitor != NULL) {
     monitor_delete(peer, monitor);

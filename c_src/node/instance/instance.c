@@ -482,20 +482,20 @@ instance_monitor_down(struct instance *instance, struct dist_peer *peer,
   if (link == NULL || link->pid == NULL || link->monitor != monitor) {
     return;
   }
-  if (term_is_atom(reason, "noconnection") || is_orderly(reason)) {
+  if (term_is_atom(reason, "noconnection")) {
     link_part(instance, link);
     return;
   }
-  log_info("%s on %s lost its replica process; waiting for a restart",
-           instance->name, dist_peer_node(peer));
-  const struct holt_time time = instance_now(instance);
-  inbox_finish(&instance->inbox, &time);
-  if (link->known) {
-    holt_replica_peer_down(instance->replica, link->peer, HOLT_DOWN_REPLICA,
-                           &time);
+  if (is_orderly(reason)) {
+    link_part(instance, link);
+  } else {
+    log_info("%s on %s lost its replica process; waiting for a restart",
+             instance->name, dist_peer_node(peer));
+    link_unbind(instance, link);
   }
-  link_unbind(instance, link);
-  touch(instance);
+  /* A replica that still runs would notice nothing until its next write.  In
+   * the new session, a crashed one keeps its names for replica_restart_ms. */
+  meet(instance, link);
 }
 
 /* The process behind a link; it is watched. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "socket/relays.h"
 
-#include <string.h>
+#include "dist/ref.h"
 
 /* A node without a relay is probed again after this time. */
 #define PROBE_MS 1000u
@@ -52,7 +52,6 @@ ask_for_entities(struct server *server, struct relay *relay)
 static void
 probe(struct server *server, struct relay *relay)
 {
-  static const uint32_t words[] = { 0, 0, SERVER_PUBLISHER };
   const struct dist *const dist = server->config.dist;
   struct term_writer terms;
   term_writer_init(&terms, &server->mem, 0);
@@ -61,9 +60,7 @@ probe(struct server *server, struct relay *relay)
   const size_t pid_at = terms.size;
   dist_pid_encode(&terms, dist, SERVER_PUBLISHER, 0);
   const size_t ref_at = terms.size;
-  term_put_reference(&terms,
-                     term_slice(dist_name(dist), strlen(dist_name(dist))),
-                     dist_creation(dist), words, 3);
+  ref_put(&terms, dist, SERVER_PUBLISHER, 0);
   ask_for_entities(server, relay);
   if (terms.error == 0) {
     struct control control = {

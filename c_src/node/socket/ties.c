@@ -5,12 +5,8 @@
  * frame, and only the reason kill ends it. */
 #include <string.h>
 
+#include "dist/ref.h"
 #include "socket/state.h"
-
-/* The words of a reference are the two halves of a request's id, and the id of
- * the program.  The first word of a reference holds 18 bits. */
-#define REF_WORDS 3u
-#define REF_FIRST_BITS 18u
 
 #define ATOM_BYTES 32u
 
@@ -121,28 +117,16 @@ void
 ties_put_ref(struct term_writer *writer, const struct program *program,
              uint32_t id)
 {
-  const struct dist *const dist = program->server->config.dist;
-  const char *const node = dist_name(dist);
-  const uint32_t words[REF_WORDS] = { id & ((1u << REF_FIRST_BITS) - 1),
-                                      id >> REF_FIRST_BITS, program->id };
-  term_put_reference(writer, term_slice(node, strlen(node)),
-                     dist_creation(dist), words, REF_WORDS);
+  ref_put(writer, program->server->config.dist, program->id, id);
 }
 
 /* Returns the id in a reference of ties_put_ref(), or 0 for any other term. */
 static uint32_t
 read_ref(const struct program *program, struct holt_etf_reader *reader)
 {
-  const struct dist *const dist = program->server->config.dist;
-  struct holt_etf_token token;
-  if (holt_etf_next(reader, &token) != 0 || token.type != HOLT_ETF_REFERENCE ||
-      token.words_count != REF_WORDS || token.words[2] != program->id ||
-      token.creation != dist_creation(dist) ||
-      !term_slice_is(term_slice(token.node, token.node_size),
-                     dist_name(dist))) {
-    return 0;
-  }
-  return token.words[0] | token.words[1] << REF_FIRST_BITS;
+  const uint64_t id =
+    ref_read(reader, program->server->config.dist, program->id);
+  return id <= UINT32_MAX ? (uint32_t)id : 0;
 }
 
 /* Sends MONITOR or DEMONITOR. */

@@ -19,6 +19,7 @@
   XX(handshake)                                                                \
   XX(epmd)                                                                     \
   XX(dist)                                                                     \
+  XX(ref)                                                                      \
   XX(faults)                                                                   \
   XX(turn)                                                                     \
   XX(gossip_senders)                                                           \

@@ -7,6 +7,7 @@
 
 #include <CUnit/CUnit.h>
 
+#include "instance/instance_state.h"
 #include "support/side.h"
 
 struct seen {
@@ -102,6 +103,35 @@ a_pause_is_heard(void)
   UNTIL(&pair.net, look(&pair.b).paused == 1);
   CU_ASSERT_EQUAL(look(&pair.b).others, 1);
   CU_ASSERT_EQUAL(holt_replica_count(side_replica(&pair.b)), 0);
+  pair_deinit(&pair);
+}
+
+static void
+a_replica_taken_for_lost_is_found_again(void)
+{
+  static const char *const reasons[] = { "\x77\x06normal", "\x77\x06killed" };
+  struct pair pair;
+  pair_init(&pair, HOLT_POLICY_UNIQUE_KEEP_NEWEST);
+  side_take(&pair.a, "name", 7);
+  UNTIL(&pair.net, holt_replica_count(side_replica(&pair.b)) == 1);
+  const struct link *const link = &pair.b.instance->links[0];
+  for (size_t i = 0; i < 2; i++) {
+    instance_monitor_down(pair.b.instance, link->node, link->monitor,
+                          term_slice(reasons[i], strlen(reasons[i])));
+    CU_ASSERT_PTR_NULL(link->pid);
+    /* The other side may be at rest, so this one has to greet. */
+    struct holt_effect effect;
+    const struct holt_time now = instance_now(pair.b.instance);
+    bool has_greeted = false;
+    do {
+      holt_replica_poll(side_replica(&pair.b), &now, &effect);
+      has_greeted |= effect.type == HOLT_EFFECT_HELLO;
+      effects_perform(pair.b.instance, &effect, &now);
+    } while (effect.type != HOLT_EFFECT_NONE);
+    CU_ASSERT(has_greeted);
+    UNTIL(&pair.net, link->pid != NULL && look(&pair.b).peers == 1 &&
+                       holt_replica_count(side_replica(&pair.b)) == 1);
+  }
   pair_deinit(&pair);
 }
 
@@ -223,6 +253,7 @@ test_instance_suite(void)
   CU_ADD_TEST(suite, goodbye_to_nobody);
   CU_ADD_TEST(suite, goodbye_amid_work);
   CU_ADD_TEST(suite, a_pause_is_heard);
+  CU_ADD_TEST(suite, a_replica_taken_for_lost_is_found_again);
   CU_ADD_TEST(suite, lookup_of_many);
   CU_ADD_TEST(suite, lookup_for_nobody);
   CU_ADD_TEST(suite, lookup_without_memory);
