@@ -5,7 +5,7 @@
 
 -compile({inline, [replied/2]}).
 
--export([send/4, call/4]).
+-export([send/4, call/4, on_sent/1]).
 
 -dialyzer({no_improper_lists, [call/4, await_last/4, await_remote/3, await_change/4]}).
 
@@ -40,9 +40,24 @@ send_all(Pid, [Message | Messages], Sent) ->
 call(Pid, Request, Sender, Ms) ->
     Alias = monitor(process, Pid, [{alias, demonitor}]),
     _ = erlang:send(Pid, {'$gen_call', {Sender, [alias | Alias]}, Request}, [noconnect]),
+    _ = note_sent(Pid, Sender),
     case node(Pid) =:= node() of
         true -> await_last(Alias, Pid, Ms, timeout);
         false -> await_remote(Alias, Pid, Ms)
+    end.
+
+%% @doc Has a function called with the process after each call that the calling process sends on
+%% behalf of another, before it waits for the reply.
+-spec on_sent(fun((pid()) -> term())) -> ok.
+on_sent(Fun) ->
+    _ = put({?MODULE, on_sent}, Fun),
+    ok.
+
+-spec note_sent(pid(), Sender :: pid()) -> term().
+note_sent(Pid, Sender) ->
+    case Sender =/= self() andalso get({?MODULE, on_sent}) of
+        Fun when is_function(Fun) -> Fun(Pid);
+        _ -> ok
     end.
 
 %% A frozen node keeps its connection, so no monitor fires.  A caller whose reply takes a while
