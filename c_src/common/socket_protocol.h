@@ -10,9 +10,13 @@
 
 #define SOCKET_VERSION 1u
 
-/* A daemon of revision 1 serves the requests up to SOCKET_CLOSE, and closes the
- * connection after any other. */
-#define SOCKET_REVISION 2u
+/* A daemon of revision 1 serves the requests up to SOCKET_CLOSE, and one of
+ * revision 2 up to SOCKET_NEXT_HOLDER.  It closes the connection after any
+ * other. */
+#define SOCKET_REVISION 3u
+
+/* The async calls that a program may have open. */
+#define SOCKET_ASYNC_CALLS_MAX 16384u
 
 /* Of a request, without its length. */
 #define SOCKET_FRAME_BYTES_MAX ((size_t)16 << 20)
@@ -45,10 +49,13 @@ enum socket_op {
   SOCKET_WATCH_GROUP,
   SOCKET_STANDBY,
   SOCKET_TIMED_CALL,
-  SOCKET_NEXT_HOLDER
+  SOCKET_NEXT_HOLDER,
+  SOCKET_ASYNC_CALL,
+  SOCKET_LOOKUP,
+  SOCKET_SET_VALUE
 };
 
-#define SOCKET_OP_MAX SOCKET_NEXT_HOLDER
+#define SOCKET_OP_MAX SOCKET_SET_VALUE
 
 /* The flags of SOCKET_ENTITY.  The first two are those of holt/client.h. */
 #define SOCKET_RETRY 1u
@@ -69,7 +76,8 @@ enum socket_event {
   SOCKET_LEFT,
   SOCKET_RESYNC,
   SOCKET_PROMOTED,
-  SOCKET_DEMOTED
+  SOCKET_DEMOTED,
+  SOCKET_ENDED
 };
 
 /* The negated values are the error codes of holt/client.h. */

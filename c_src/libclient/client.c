@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "monitors.h"
 #include "request.h"
 
 #define TIMEOUT_MS 5000
@@ -24,7 +23,9 @@ release(holt_client *client)
   if (client->fd >= 0) {
     (void)close(client->fd);
   }
-  holt__monitors_clear(client);
+  while (holt__ids_take_any(&client->monitors) != 0 ||
+         holt__ids_take_any(&client->calls) != 0) {
+  }
   (void)ei_x_free(&client->self);
   free(client->out.bytes);
   free(client->in.bytes);
@@ -99,6 +100,12 @@ holt_last_error(const holt_client *client)
                           "see the text of its error argument";
 }
 
+int
+holt_last_code(const holt_client *client)
+{
+  return client != NULL ? client->error.code : HOLT_CLIENT_BADARG;
+}
+
 const ei_x_buff *
 holt_self(const holt_client *client)
 {
@@ -170,7 +177,7 @@ int
 holt_standby(holt_client *client, const char *registry, const ei_x_buff *key,
              const ei_x_buff *value)
 {
-  const int rv = holt__request_begin_revised(client, __func__);
+  const int rv = holt__request_begin_revised(client, __func__, 2);
   return rv != 0 ? rv : claim(client, SOCKET_STANDBY, registry, key, value);
 }
 
@@ -185,6 +192,61 @@ holt_whereis(holt_client *client, const char *registry, const ei_x_buff *key,
              ei_x_buff *pid)
 {
   return run_with_key(client, SOCKET_WHEREIS, registry, key, pid);
+}
+
+/* Replaces the content of an output buffer, unless that is NULL. */
+static bool
+put_output(ei_x_buff *output, const uint8_t *start, const uint8_t *end)
+{
+  if (output == NULL) {
+    return true;
+  }
+  output->index = 0;
+  return ei_x_append_buf(output, (const char *)start, (int)(end - start)) == 0;
+}
+
+static int
+split_pair(holt_client *client, const ei_x_buff *pair, ei_x_buff *pid,
+           ei_x_buff *value)
+{
+  struct holt_etf_reader reader;
+  struct holt_etf_token token;
+  holt_etf_init(&reader, (const uint8_t *)pair->buff, (size_t)pair->index);
+  const bool is_pair = holt_etf_next(&reader, &token) == 0 &&
+                       token.type == HOLT_ETF_TUPLE && token.arity == 2;
+  const uint8_t *const first = reader.at;
+  if (!is_pair || holt_etf_skip(&reader) != 0) {
+    return holt__client_fail(
+      client, HOLT_CLIENT_DISCONNECTED,
+      "malformed result; check that the socket is holtd's");
+  }
+  return put_output(pid, first, reader.at) &&
+             put_output(value, reader.at, reader.end)
+           ? 0
+           : holt__client_fail(client, HOLT_CLIENT_NO_MEMORY, "out of memory");
+}
+
+int
+holt_lookup(holt_client *client, const char *registry, const ei_x_buff *key,
+            ei_x_buff *pid, ei_x_buff *value)
+{
+  ei_x_buff pair;
+  if (ei_x_new(&pair) != 0) {
+    return holt__client_fail(client, HOLT_CLIENT_NO_MEMORY, "out of memory");
+  }
+  int rv = holt__request_begin_revised(client, __func__, 3);
+  rv = rv != 0 ? rv : run_with_key(client, SOCKET_LOOKUP, registry, key, &pair);
+  rv = rv != 0 ? rv : split_pair(client, &pair, pid, value);
+  (void)ei_x_free(&pair);
+  return rv;
+}
+
+int
+holt_set_value(holt_client *client, const char *registry, const ei_x_buff *key,
+               const ei_x_buff *value)
+{
+  const int rv = holt__request_begin_revised(client, __func__, 3);
+  return rv != 0 ? rv : claim(client, SOCKET_SET_VALUE, registry, key, value);
 }
 
 int
@@ -274,6 +336,38 @@ holt_call(holt_client *client, const char *registry, const ei_x_buff *to,
 }
 
 int
+holt_call_async(holt_client *client, const char *registry, const ei_x_buff *to,
+                const ei_x_buff *request, int timeout_ms, uint32_t *call)
+{
+  int rv = holt__request_begin_revised(client, __func__, 3);
+  rv = rv != 0 ? rv : begin_with_destination(client, registry, to);
+  rv = rv != 0 ? rv : holt__request_put_term(client, "request", request);
+  rv = rv != 0 ? rv
+               : holt__request_put_number(
+                   client, timeout_ms < 0 ? UINT32_MAX : (uint32_t)timeout_ms);
+  return rv != 0 ? rv : holt__request_start_call(client, call);
+}
+
+/* The call counts as open until the daemon has been told, or else the library
+ * could exceed the daemon's bound. */
+int
+holt_cancel(holt_client *client, uint32_t call)
+{
+  int rv = holt__request_begin_revised(client, __func__, 3);
+  if (rv != 0 || !holt__ids_has(&client->calls, call)) {
+    return rv;
+  }
+  rv = holt__request_put_number(client, call);
+  rv = rv != 0 ? rv
+               : holt__request_post(client, SOCKET_CANCEL, client->timeout_ms);
+  if (rv != 0 && rv != HOLT_CLIENT_DISCONNECTED) {
+    return rv;
+  }
+  (void)holt__ids_take(&client->calls, call);
+  return 0;
+}
+
+int
 holt_monitor(holt_client *client, const char *registry, const ei_x_buff *to,
              uint32_t *monitor)
 {
@@ -288,7 +382,12 @@ holt_demonitor(holt_client *client, uint32_t monitor)
   if (client == NULL) {
     return HOLT_CLIENT_BADARG;
   }
-  (void)holt__monitors_take(client, monitor);
+  if (holt__ids_has(&client->calls, monitor)) {
+    return holt__client_fail(client, HOLT_CLIENT_BADARG,
+                             "%u is the number of a call; use holt_cancel()",
+                             monitor);
+  }
+  (void)holt__ids_take(&client->monitors, monitor);
   return run_with_number(client, SOCKET_CANCEL, monitor, NULL);
 }
 

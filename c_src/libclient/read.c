@@ -9,7 +9,7 @@ static int
 begin(holt_client *client, const char *function, const char *role,
       const char *instance)
 {
-  const int rv = holt__request_begin_revised(client, function);
+  const int rv = holt__request_begin_revised(client, function, 2);
   return rv != 0 ? rv : holt__request_put_instance(client, role, instance);
 }
 
@@ -109,6 +109,6 @@ holt_watch_group(holt_client *client, const char *scope, const ei_x_buff *group,
 int
 holt_unwatch(holt_client *client, uint32_t watch)
 {
-  const int rv = holt__request_begin_revised(client, __func__);
+  const int rv = holt__request_begin_revised(client, __func__, 2);
   return rv != 0 ? rv : holt_demonitor(client, watch);
 }

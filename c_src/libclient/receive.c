@@ -2,7 +2,6 @@
 /* Turns the daemon's frames into messages. */
 #include <string.h>
 
-#include "monitors.h"
 #include "request.h"
 
 #define REPORT_MS 1000
@@ -89,15 +88,18 @@ read_process(struct holt_etf_reader *reader, ei_x_buff *process)
 /* Returns false for a frame that is no message.  The last term is not parsed,
  * so that it may be of any type. */
 static bool
-decode(const struct frame *frame, const struct buffer *terms,
+decode(holt_client *client, const struct frame *frame,
        holt_client_message *message)
 {
   struct holt_etf_reader reader;
-  holt_etf_init(&reader, terms->bytes, terms->size);
+  holt_etf_init(&reader, client->message.bytes, client->message.size);
   *message = (holt_client_message){ .monitor = frame->id };
   bool ok = true;
   if (frame->type == SOCKET_MESSAGE) {
     read_message(&reader, message);
+  } else if (frame->type == SOCKET_ENDED) {
+    message->type =
+      holt__request_read_end(client, &reader) == 0 ? HOLT_REPLY : HOLT_FAILED;
   } else if (frame->type == SOCKET_DOWN || frame->type == SOCKET_EXIT) {
     message->type = frame->type == SOCKET_DOWN ? HOLT_DOWN : HOLT_EXIT;
     ok = read_view(&reader, &message->from);
@@ -130,9 +132,13 @@ static bool
 is_wanted(holt_client *client, const struct frame *frame)
 {
   if (frame->type >= SOCKET_HOLDER && frame->type <= SOCKET_RESYNC) {
-    return holt__monitors_has(client, frame->id);
+    return holt__ids_has(&client->monitors, frame->id);
   }
-  return frame->type != SOCKET_DOWN || holt__monitors_take(client, frame->id);
+  if (frame->type == SOCKET_ENDED) {
+    return holt__ids_take(&client->calls, frame->id);
+  }
+  return frame->type != SOCKET_DOWN ||
+         holt__ids_take(&client->monitors, frame->id);
 }
 
 /* The daemon sends no further event of the watch before this request.  If the
@@ -166,6 +172,11 @@ holt_receive(holt_client *client, holt_client_message *message, int timeout_ms)
   }
   do {
     int rv = holt__client_await(client, 0, deadline, &frame);
+    if (rv == HOLT_CLIENT_DISCONNECTED && client->calls.count > 0) {
+      const uint32_t call = holt__ids_take_any(&client->calls);
+      *message = (holt_client_message){ .type = HOLT_FAILED, .monitor = call };
+      return 0;
+    }
     if (rv != 0) {
       return rv == HOLT_CLIENT_TIMEOUT
                ? holt__client_fail(client, rv, "no message within %d ms",
@@ -185,8 +196,7 @@ holt_receive(holt_client *client, holt_client_message *message, int timeout_ms)
       return rv;
     }
     holt__client_remove(client, &frame);
-  } while (!is_wanted(client, &frame) ||
-           !decode(&frame, &client->message, message));
+  } while (!is_wanted(client, &frame) || !decode(client, &frame, message));
   report_progress(client);
   return 0;
 }

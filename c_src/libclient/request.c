@@ -5,8 +5,6 @@
 #include <poll.h>
 #include <string.h>
 
-#include "monitors.h"
-
 #define TERM_VERSION 131u
 #define TAG_BINARY 109u
 #define TAG_SMALL_BIG 110u
@@ -104,6 +102,17 @@ holt__request_put_term(holt_client *client, const char *name,
 /*--------------------------------------------------------------------
  * Sending */
 
+/* After 2^32 requests the ids begin again, and some may still be in use. */
+static uint32_t
+next_id(holt_client *client)
+{
+  do {
+    client->last_id = client->last_id % UINT32_MAX + 1;
+  } while (holt__ids_has(&client->monitors, client->last_id) ||
+           holt__ids_has(&client->calls, client->last_id));
+  return client->last_id;
+}
+
 static int
 send_as(holt_client *client, enum socket_op op, uint32_t id, int64_t deadline)
 {
@@ -155,13 +164,14 @@ await_result(holt_client *client, int64_t deadline, struct frame *frame)
 }
 
 static int
-explain_exit(holt_client *client, struct holt_etf_reader reason)
+explain_exit(holt_client *client, enum socket_op op,
+             struct holt_etf_reader reason)
 {
   struct holt_etf_token atom;
   if (holt_etf_next(&reason, &atom) != 0 || atom.type != HOLT_ETF_ATOM) {
     return holt__client_fail(
-      client, HOLT_CLIENT_EXITED,
-      "the server exited; the reply buffer has the reason");
+      client, HOLT_CLIENT_EXITED, "the server exited; the %s has the reason",
+      op == SOCKET_ASYNC_CALL ? "message's term" : "reply buffer");
   }
   return holt__client_fail(client, HOLT_CLIENT_EXITED,
                            "the server exited: %.*s", (int)atom.size,
@@ -211,7 +221,7 @@ read_result(holt_client *client, enum socket_op op,
     }
     return op == SOCKET_ENTITY
              ? explain_failure(client, -(int)status.integer, terms)
-             : explain_exit(client, terms);
+             : explain_exit(client, op, terms);
   }
   if (!has_status || holt_etf_next(&terms, &text) != 0 ||
       text.type != HOLT_ETF_BINARY) {
@@ -261,8 +271,7 @@ holt__request_attempt(holt_client *client, enum socket_op op,
                       const struct attempts *attempts, ei_x_buff *result)
 {
   struct frame frame;
-  client->last_id = client->last_id % UINT32_MAX + 1;
-  int rv = send_as(client, op, client->last_id, attempts->deadline);
+  int rv = send_as(client, op, next_id(client), attempts->deadline);
   if (rv != 0) {
     return rv;
   }
@@ -313,7 +322,7 @@ int
 holt__request_run_call(holt_client *client, int timeout_ms, ei_x_buff *reply)
 {
   const size_t fixed_size = client->out.size;
-  if (client->revision < SOCKET_REVISION ||
+  if (client->revision < 2 ||
       fixed_size + NUMBER_BYTES_MAX > SOCKET_FRAME_BYTES_MAX) {
     return holt__request_run(client, SOCKET_CALL, timeout_ms, reply);
   }
@@ -330,11 +339,44 @@ holt__request_run_call(holt_client *client, int timeout_ms, ei_x_buff *reply)
 }
 
 int
+holt__request_start_call(holt_client *client, uint32_t *number)
+{
+  if (client->calls.count == SOCKET_ASYNC_CALLS_MAX) {
+    return holt__client_fail(client, HOLT_CLIENT_BUSY,
+                             "%u calls are open; receive their ends, or cancel "
+                             "some",
+                             SOCKET_ASYNC_CALLS_MAX);
+  }
+  const uint32_t id = next_id(client);
+  if (!holt__ids_add(&client->calls, id)) {
+    return holt__client_fail(client, HOLT_CLIENT_NO_MEMORY, "out of memory");
+  }
+  const int rv = send_as(client, SOCKET_ASYNC_CALL, id,
+                         holt__client_deadline(client->timeout_ms));
+  if (rv != 0) {
+    (void)holt__ids_take(&client->calls, id);
+  } else if (number != NULL) {
+    *number = id;
+  }
+  return rv;
+}
+
+int
+holt__request_read_end(holt_client *client, struct holt_etf_reader *terms)
+{
+  const int rv = read_result(client, SOCKET_ASYNC_CALL, *terms, NULL);
+  if ((rv != 0 && rv != HOLT_CLIENT_EXITED) || holt_etf_skip(terms) != 0) {
+    terms->at = terms->end;
+  }
+  return rv;
+}
+
+int
 holt__request_run_watch(holt_client *client, enum socket_op op,
                         uint32_t *number)
 {
   int rv = holt__request_run(client, op, client->timeout_ms, NULL);
-  if (rv == 0 && !holt__monitors_add(client, client->last_id)) {
+  if (rv == 0 && !holt__ids_add(&client->monitors, client->last_id)) {
     holt__request_post_cancel(client, client->last_id);
     rv = holt__client_fail(client, HOLT_CLIENT_NO_MEMORY, "out of memory");
   }
@@ -369,16 +411,17 @@ holt__request_ask_for_revision(holt_client *client)
 }
 
 int
-holt__request_begin_revised(holt_client *client, const char *function)
+holt__request_begin_revised(holt_client *client, const char *function,
+                            unsigned revision)
 {
   if (client == NULL) {
     return HOLT_CLIENT_BADARG;
   }
-  if (client->revision < SOCKET_REVISION) {
+  if (client->revision < revision) {
     return holt__client_fail(
       client, HOLT_CLIENT_UNSUPPORTED,
-      "%s() needs holtd 0.6.0 or later, and this daemon is older; upgrade it",
-      function);
+      "%s() needs holtd %s or later, and this daemon is older; upgrade it",
+      function, revision == 2 ? "0.6.0" : "0.10.0");
   }
   return holt__request_begin(client);
 }

@@ -8,9 +8,10 @@
 /* The functions that build a request return 0 or an error. */
 int holt__request_begin(holt_client *client);
 
-/* The same for a request of revision 2, which would make an older daemon close
- * the connection.  function is the caller's name, for errors. */
-int holt__request_begin_revised(holt_client *client, const char *function);
+/* The same for a request of revision 2 or 3, which would make an older daemon
+ * close the connection.  function is the caller's name, for errors. */
+int holt__request_begin_revised(holt_client *client, const char *function,
+                                unsigned revision);
 
 /* Sets client->revision. */
 int holt__request_ask_for_revision(holt_client *client);
@@ -40,6 +41,13 @@ int holt__request_run(holt_client *client, enum socket_op op, int timeout_ms,
 /* Runs a call, and sends its timeout along if the daemon can take that. */
 int holt__request_run_call(holt_client *client, int timeout_ms,
                            ei_x_buff *reply);
+
+/* Sends an async call, and stores its number unless that is NULL. */
+int holt__request_start_call(holt_client *client, uint32_t *number);
+
+/* Reads the terms of SOCKET_ENDED.  Returns 0 or the call's error, and leaves
+ * the reply or exit reason in terms, or else nothing. */
+int holt__request_read_end(holt_client *client, struct holt_etf_reader *terms);
 
 /* Runs a request that starts a monitor or a watch, and stores its number unless
  * that is NULL. */

@@ -8,6 +8,7 @@
 #include <holt/client.h>
 #include <holt/etf.h>
 
+#include "ids.h"
 #include "socket_protocol.h"
 
 #define NO_DEADLINE INT64_MAX
@@ -31,7 +32,8 @@ struct holt_client {
   size_t searched;       /* From in_at: these frames include no result. */
   size_t posted_bytes;   /* Of replies since the latest one with a result. */
   int64_t report_ms;     /* When the next progress report is due. */
-  void *monitors;        /* See monitors.h. */
+  struct ids monitors;   /* Watches, and monitors that have not fired. */
+  struct ids calls;      /* Async calls whose end has not been handed out. */
   struct buffer message; /* What holt_receive() returned last. */
   holt_client_error error;
   char farewell[512]; /* Why it is disconnected. */

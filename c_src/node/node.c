@@ -562,7 +562,8 @@ on_leave(uv_timer_t *timer)
     return;
   }
   const bool left = has_left(node);
-  if (!left && uv_now(node->loop) < node->leave_ends_ms) {
+  if (!(left && server_has_delivered(node->server)) &&
+      uv_now(node->loop) < node->leave_ends_ms) {
     return;
   }
   if (!left) {

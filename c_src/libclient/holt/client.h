@@ -12,8 +12,9 @@
  *          "Elixir.Names" for the module Names.  "Holt" is the default one.
  * Errors:  a function that returns int returns 0 or a negative HOLT_CLIENT_
  *          code.  holt_last_error() has the text.  A NULL client is BADARG.
- * Release: the functions marked "0.6.0" return HOLT_CLIENT_UNSUPPORTED with an
- *          older holtd, and the client stays usable.
+ * Release: a function marked "0.6.0" or "0.10.0" returns
+ *          HOLT_CLIENT_UNSUPPORTED with an older holtd, and the client stays
+ *          usable.
  * Threads: one thread at a time may use a client.  Clients are independent.
  * Fork:    a child that does not exec calls holt_abandon() on each client.
  * Signals: the library raises no SIGPIPE, and resumes after a signal handler.
@@ -38,6 +39,11 @@ extern "C" {
 #define HOLT_CLIENT_API
 #endif
 
+/* The release of this header.  holt_client_version() has the library's. */
+#define HOLT_CLIENT_VERSION_MAJOR 0
+#define HOLT_CLIENT_VERSION_MINOR 10
+#define HOLT_CLIENT_VERSION_PATCH 0
+
 enum holt_client_code {
   HOLT_CLIENT_BADARG = -1,        /* An argument is invalid. */
   HOLT_CLIENT_NO_INSTANCE = -2,   /* The daemon does not hold the instance. */
@@ -46,7 +52,7 @@ enum holt_client_code {
   HOLT_CLIENT_TAKEN = -5,         /* The name is registered already. */
   HOLT_CLIENT_NO_QUORUM = -6,     /* The registry lacks its quorum. */
   HOLT_CLIENT_NO_CONNECTION = -7, /* The destination's node is unreachable. */
-  HOLT_CLIENT_BUSY = -8,          /* The destination stayed congested. */
+  HOLT_CLIENT_BUSY = -8,          /* Too much is waiting; nothing was sent. */
   HOLT_CLIENT_EXITED = -9,        /* The server exited during a call. */
   HOLT_CLIENT_NO_MEMORY = -10,
   HOLT_CLIENT_TIMEOUT = -11,      /* A request may still take effect. */
@@ -76,7 +82,11 @@ enum holt_client_message_type {
   HOLT_LEFT,     /* The process from, which had the metadata term, has left. */
   HOLT_RESYNC,   /* List the group term, which has changed in unknown ways. */
   HOLT_PROMOTED, /* The program now holds the key term in instance. */
-  HOLT_DEMOTED   /* It no longer does; from is the new holder. */
+  HOLT_DEMOTED,  /* It no longer does; from is the new holder. */
+
+  /* Only after holt_call_async(). */
+  HOLT_REPLY, /* term is the reply. */
+  HOLT_FAILED /* See holt_last_code().  term is an exit reason, or empty. */
 };
 
 /* The buffers belong to the client.  They are valid until the next
@@ -85,9 +95,27 @@ typedef struct holt_client_message {
   enum holt_client_message_type type;
   ei_x_buff term;
   ei_x_buff from;       /* Empty (index 0) if there is no such process. */
-  uint32_t monitor;     /* The number of the monitor or watch. */
-  const char *instance; /* Of HOLT_CONFLICT and the types after it. */
+  uint32_t monitor;     /* The number of the monitor, watch or call. */
+  const char *instance; /* Of HOLT_CONFLICT to HOLT_DEMOTED. */
 } holt_client_message;
+
+/*--------------------------------------------------------------------
+ * The library */
+
+/* Returns the library's release, such as "0.10.0". */
+HOLT_CLIENT_API const char *holt_client_version(void);
+
+/* Returns a constant text for 0 or any HOLT_CLIENT_ code. */
+HOLT_CLIENT_API const char *holt_strerror(int code);
+
+/* Returns an empty buffer, or NULL if memory runs out.  This is for languages
+ * that cannot call ei.  The buffer is { char *buff; int buffsz; int index; },
+ * and a term is the first index bytes of buff.  Use it for the terms that the
+ * library returns.  An argument may be such a struct over any memory. */
+HOLT_CLIENT_API ei_x_buff *holt_buffer_new(void);
+
+/* Frees a buffer of holt_buffer_new().  Accepts NULL. */
+HOLT_CLIENT_API void holt_buffer_free(ei_x_buff *buffer);
 
 /*--------------------------------------------------------------------
  * The connection */
@@ -98,7 +126,8 @@ HOLT_CLIENT_API holt_client *holt_connect(const char *path,
                                           holt_client_error *error);
 
 /* Exits with the reason normal, which releases all names, and frees the client.
- * Accepts NULL. */
+ * Open calls are cancelled, but the daemon still delivers the messages that it
+ * has accepted.  Accepts NULL. */
 HOLT_CLIENT_API void holt_close(holt_client *client);
 
 /* Frees this process's copy of a client after fork(), and sends nothing, so the
@@ -110,6 +139,9 @@ HOLT_CLIENT_API void holt_abandon(holt_client *client);
 
 /* Returns the text of the latest error. */
 HOLT_CLIENT_API const char *holt_last_error(const holt_client *client);
+
+/* Returns the code of the latest error, or 0 if there has been none. */
+HOLT_CLIENT_API int holt_last_code(const holt_client *client);
 
 /* Returns the program's pid. */
 HOLT_CLIENT_API const ei_x_buff *holt_self(const holt_client *client);
@@ -147,6 +179,19 @@ HOLT_CLIENT_API int holt_unregister(holt_client *client, const char *registry,
 /* Looks up a name in the daemon's replica.  pid may be NULL. */
 HOLT_CLIENT_API int holt_whereis(holt_client *client, const char *registry,
                                  const ei_x_buff *key, ei_x_buff *pid);
+
+/* Does the same, and also reads the name's value.  Either output may be NULL.
+ * 0.10.0. */
+HOLT_CLIENT_API int holt_lookup(holt_client *client, const char *registry,
+                                const ei_x_buff *key, ei_x_buff *pid,
+                                ei_x_buff *value);
+
+/* Changes the value of a name that the program holds, which stays registered
+ * meanwhile.  A NULL value stands for undefined.  HOLT_CLIENT_NOT_FOUND: the
+ * program does not hold the name.  0.10.0. */
+HOLT_CLIENT_API int holt_set_value(holt_client *client, const char *registry,
+                                   const ei_x_buff *key,
+                                   const ei_x_buff *value);
 
 /* Joins a group of a scope or a names instance, or replaces the program's
  * metadata there.  A NULL meta stands for undefined. */
@@ -209,11 +254,12 @@ HOLT_CLIENT_API int holt_unwatch(holt_client *client, uint32_t watch);
  * Other processes
  *
  * to is a key in registry.  If registry is NULL, it is a pid or {Name,
- * Node}.  A request to a key of a names instance waits while its process moves
- * or restarts. */
+ * Node}.  A request by key waits while its process moves or restarts.  The
+ * requests to one process, by its keys or its pid, keep their order. */
 
-/* Sends a message.  It waits until the daemon or a relaying node has accepted
- * the message, but not for the receiver. */
+/* Sends a message.  It waits until the daemon has accepted the message, but not
+ * for the receiver.  For a key that the daemon lacks, it also waits for a BEAM
+ * node to say whether a process will take the key. */
 HOLT_CLIENT_API int holt_send(holt_client *client, const char *registry,
                               const ei_x_buff *to, const ei_x_buff *message);
 
@@ -223,10 +269,29 @@ HOLT_CLIENT_API int holt_cast(holt_client *client, const char *registry,
 
 /* Calls a GenServer or another program.  After HOLT_CLIENT_EXITED, reply holds
  * the exit reason.  Pass NULL if you need no reply.  Messages that arrive
- * meanwhile are kept for holt_receive(), and a late reply is discarded. */
+ * meanwhile are kept for holt_receive(), and a late reply is discarded.
+ *
+ * In a plain registry, it waits only for a move or a start that is under way.
+ * A child in backoff or quarantine gives HOLT_CLIENT_NOT_FOUND. */
 HOLT_CLIENT_API int holt_call(holt_client *client, const char *registry,
                               const ei_x_buff *to, const ei_x_buff *request,
                               ei_x_buff *reply, int timeout_ms);
+
+/* Starts a call, and stores its number in *call unless that is NULL.  It waits
+ * for nothing but room in the socket.  HOLT_CLIENT_BUSY: 16,384 calls are open.
+ *
+ * If it returns 0, exactly one HOLT_REPLY or HOLT_FAILED with that number ends
+ * the call, also at the timeout and after the loss of the daemon.  After
+ * HOLT_FAILED, holt_last_code() and holt_last_error() have the cause.  0.10.0.
+ */
+HOLT_CLIENT_API int holt_call_async(holt_client *client, const char *registry,
+                                    const ei_x_buff *to,
+                                    const ei_x_buff *request, int timeout_ms,
+                                    uint32_t *call);
+
+/* Gives up a call, and discards the message that ends it.  The server may still
+ * handle the request.  A call that has ended is no error.  0.10.0. */
+HOLT_CLIENT_API int holt_cancel(holt_client *client, uint32_t call);
 
 /* Monitors a process.  Its exit arrives as HOLT_DOWN with the number that is
  * stored in *monitor, which may be NULL. */

@@ -13,10 +13,14 @@ put_flag(struct term_writer *message, const struct request *request,
   term_put_bool(message, (request->entity.flags & flag) != 0);
 }
 
-static void
-put_options(struct term_writer *message, const struct program *program,
-            const struct request *request)
+void
+entity_put_operation(struct term_writer *message, const struct program *program,
+                     const struct request *request)
 {
+  term_put_tuple(message, 2);
+  term_put_atom(message,
+                (request->entity.flags & SOCKET_CAST) != 0 ? "cast" : "call");
+  term_put_slice(message, request->value);
   term_put_map(message, 5);
   term_put_atom(message, "timeout");
   term_put_uint(message, request->timeout_ms);
@@ -32,7 +36,7 @@ put_options(struct term_writer *message, const struct program *program,
 /* {entity, Program, Tag, Type, Id, {call | cast, Request}, Options} */
 static void
 forward(struct program *program, const struct request *request,
-        const struct choice *choice, struct term_slice id)
+        const struct choice *choice)
 {
   struct term_writer message;
   term_writer_init(&message, &program->server->mem, 0);
@@ -41,12 +45,8 @@ forward(struct program *program, const struct request *request,
   term_put_slice(&message, term_writer_slice(&program->pid));
   ties_put_ref(&message, program, request->id);
   term_put_atom_bytes(&message, choice->instance.bytes, choice->instance.size);
-  term_put_slice(&message, id);
-  term_put_tuple(&message, 2);
-  term_put_atom(&message,
-                (request->entity.flags & SOCKET_CAST) != 0 ? "cast" : "call");
-  term_put_slice(&message, request->value);
-  put_options(&message, program, request);
+  term_put_slice(&message, request->key);
+  entity_put_operation(&message, program, request);
   (void)relays_send(program, request, choice->relay, &message);
   term_writer_deinit(&message);
 }
@@ -77,39 +77,12 @@ admit(struct program *program, const struct request *request,
   return relays_admit(program, request, relay);
 }
 
-static void
-serve(struct program *program, const struct request *request,
-      const struct instance *type, struct term_slice id)
-{
-  const struct pin *const pin = relays_pin(program, type);
-  if (pin == NULL) {
-    program_refuse(program, request->id, SOCKET_NO_MEMORY,
-                   "the daemon is out of memory");
-    return;
-  }
-  struct choice choice = { .server = program->server,
-                           .pinned = pin->peer,
-                           .needs_entities = true };
-  struct holt_view view;
-  if (holt_replica_find(instance_replica(type), id.bytes, id.size, &view)) {
-    choice.holder = dist_peer_by_node(program->server->config.dist, view.node,
-                                      view.node_size);
-  }
-  relays_choose(&choice, type);
-  if (admit(program, request, &choice, type)) {
-    forward(program, request, &choice, id);
-  }
-}
-
 void
-entity_request(struct program *program, const struct request *request)
+entity_to_proxy(struct program *program, const struct request *request,
+                const struct choice *choice, const struct instance *type)
 {
-  struct holt_key key;
-  const struct instance *const type = names_open(program, request, &key);
-  if (type != NULL) {
-    serve(program, request, type,
-          term_slice(holt_key_bytes(&key), holt_key_size(&key)));
-    holt_key_deinit(&key);
+  if (admit(program, request, choice, type)) {
+    forward(program, request, choice);
   }
 }
 

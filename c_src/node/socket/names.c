@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/declared.h"
+#include "api/lookup.h"
 #include "base/log.h"
 #include "instance/singleton.h"
 #include "instance/view.h"
@@ -311,7 +312,8 @@ type_needed(const struct instance *instance, enum socket_op op)
   if (op == SOCKET_ENTITY) {
     return instance_is_unique(instance) ? NULL : "an entity type";
   }
-  if (op == SOCKET_REGISTER || op == SOCKET_UNREGISTER) {
+  if (op == SOCKET_REGISTER || op == SOCKET_UNREGISTER ||
+      op == SOCKET_SET_VALUE) {
     return has_names && !instance_is_group(instance) ? NULL : "a registry";
   }
   return instance_is_unique(instance) ? NULL : "a registry with unique keys";
@@ -379,6 +381,9 @@ names_find(struct program *program, const struct request *request)
                    instance_name(instance));
     return NULL;
   }
+  if (instance_is_loading(instance) && request->is_async) {
+    return instance; /* The call waits in its lane, and is checked again. */
+  }
   if (instance_is_loading(instance)) {
     program_refuse(program, request->id, SOCKET_NOT_READY,
                    "the daemon has not received %s from the cluster; check "
@@ -417,6 +422,15 @@ names_open(struct program *program, const struct request *request,
   return NULL;
 }
 
+void
+names_refuse_unknown(struct program *program, uint32_t id,
+                     const struct instance *instance)
+{
+  program_refuse(program, id, SOCKET_NOT_FOUND,
+                 "no process is registered under this key in %s",
+                 instance_name(instance));
+}
+
 bool
 names_resolve(struct program *program, const struct request *request,
               struct term_writer *pid)
@@ -434,15 +448,46 @@ names_resolve(struct program *program, const struct request *request,
   if (found) {
     view_put_pid(pid, &view);
   } else {
-    program_refuse(program, request->id, SOCKET_NOT_FOUND,
-                   "no process is registered under this key in %s",
-                   instance_name(instance));
+    names_refuse_unknown(program, request->id, instance);
   }
   if (pid->error != 0) {
     program_refuse(program, request->id, SOCKET_NO_MEMORY,
                    "the daemon is out of memory");
   }
   return found && pid->error == 0;
+}
+
+static void
+refuse_not_held(struct program *program, uint32_t id,
+                const struct instance *instance)
+{
+  program_refuse(program, id, SOCKET_NOT_FOUND,
+                 "this program does not hold that key in %s",
+                 instance_name(instance));
+}
+
+static int
+set_value(struct program *program, struct instance *instance,
+          const struct holt_registration *row)
+{
+  struct holt_replica *const replica = instance_edit(instance);
+  struct holt_view view;
+  const bool is_held =
+    instance_is_unique(instance)
+      ? holt_replica_find(replica, row->key, row->key_size, &view) &&
+          view.local && view.id == program->id
+      : holt_replica_member(replica, row->key, row->key_size, program->id, 0,
+                            &view);
+  if (!is_held) {
+    return HOLT_ERR_NOT_FOUND;
+  }
+  if (row->value_size > instance_value_bytes_max(instance)) {
+    return HOLT_ERR_TOO_LARGE;
+  }
+  return charge(program, row)
+           ? holt_replica_update(replica, view.birth, &view.seq, row->value,
+                                 row->value_size)
+           : HOLT_ERR_DEAD;
 }
 
 static void
@@ -459,6 +504,8 @@ answer_claim(struct program *program, uint32_t id, struct instance *instance,
                    "this key is registered in %s by a process on %.*s",
                    instance_name(instance), (int)holder.node_size,
                    (const char *)holder.node);
+  } else if (error == HOLT_ERR_NOT_FOUND) {
+    refuse_not_held(program, id, instance);
   } else if (error == HOLT_ERR_POLICY) {
     program_refuse(program, id, SOCKET_BADARG,
                    "%s is an entity type, whose keys are the ids of its "
@@ -496,9 +543,13 @@ serve_claim(struct program *program, const struct request *request,
                                          .flags = request->op == SOCKET_STANDBY
                                                     ? HOLT_REGISTER_STANDBY
                                                     : 0 };
-  answer_claim(program, request->id, instance, &row,
-               value.error != 0 ? value.error
-                                : names_claim(program, instance, row, &seq));
+  int rv = value.error;
+  if (rv == 0) {
+    rv = request->op == SOCKET_SET_VALUE
+           ? set_value(program, instance, &row)
+           : names_claim(program, instance, row, &seq);
+  }
+  answer_claim(program, request->id, instance, &row, rv);
   term_writer_deinit(&value);
 }
 
@@ -532,6 +583,31 @@ serve_whereis(struct program *program, const struct request *request)
   term_writer_deinit(&pid);
 }
 
+/* The result is {Pid, Value}. */
+static void
+serve_lookup(struct program *program, uint32_t id,
+             const struct instance *instance, const struct holt_key *key)
+{
+  struct holt_view view;
+  struct term_writer terms;
+  if (!holt_replica_find(instance_replica(instance), holt_key_bytes(key),
+                         holt_key_size(key), &view)) {
+    names_refuse_unknown(program, id, instance);
+    return;
+  }
+  term_writer_init(&terms, &program->server->mem, 0);
+  term_put_tuple(&terms, 2);
+  view_put_pid(&terms, &view);
+  lookup_put_value(&terms, &view);
+  if (terms.error == 0) {
+    program_result(program, id, SOCKET_OK, term_writer_slice(&terms));
+  } else {
+    program_refuse(program, id, SOCKET_NO_MEMORY,
+                   "the daemon is out of memory");
+  }
+  term_writer_deinit(&terms);
+}
+
 void
 names_request(struct program *program, const struct request *request)
 {
@@ -544,16 +620,17 @@ names_request(struct program *program, const struct request *request)
   if (instance == NULL) {
     return;
   }
-  if (request->op == SOCKET_REGISTER || request->op == SOCKET_JOIN) {
+  if (request->op == SOCKET_REGISTER || request->op == SOCKET_JOIN ||
+      request->op == SOCKET_SET_VALUE) {
     serve_claim(program, request, instance, &key);
+  } else if (request->op == SOCKET_LOOKUP) {
+    serve_lookup(program, request->id, instance, &key);
   } else if (request->op == SOCKET_STANDBY) {
     serve_standby(program, request, instance, &key);
   } else if (names_remove(program, instance, &key)) {
     program_ok(program, request->id);
   } else {
-    program_refuse(program, request->id, SOCKET_NOT_FOUND,
-                   "this program does not hold that key in %s",
-                   instance_name(instance));
+    refuse_not_held(program, request->id, instance);
   }
   holt_key_deinit(&key);
 }

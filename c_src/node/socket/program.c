@@ -33,6 +33,8 @@ program_new(struct server *server)
   server->counters.accepted++;
   list_init(&program->bucket);
   list_init(&program->ties);
+  list_init(&program->lanes);
+  list_init(&program->asyncs);
   list_init(&program->watchers);
   list_init(&program->unread);
   list_add(&server->programs, &program->link);
@@ -115,7 +117,8 @@ program_result(struct program *program, uint32_t id, enum socket_status status,
     term.size > 0 ? term : term_slice(nil, sizeof nil),
   };
   if (id != 0) {
-    program_send(program, SOCKET_RESULT, id, terms, 2);
+    program_send(program, async_end(program, id) ? SOCKET_ENDED : SOCKET_RESULT,
+                 id, terms, 2);
   }
 }
 
@@ -228,6 +231,8 @@ program_on_closed(struct connection *connection)
     list_thing(connection, struct program, connection);
   struct server *const server = program->server;
   names_release(program);
+  lanes_release(program);
+  async_release(program);
   ties_release(program);
   watchers_release(program);
   read_forget(server, program);

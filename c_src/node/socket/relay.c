@@ -1,11 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends the calls and casts for a names instance to holt_relay.erl on a BEAM
- * member, which holds them while their process moves or restarts. */
-#include <stdio.h>
-#include <string.h>
-
+/* Sends requests to holt_relay_proxy.erl, and reads the results of all relays.
+ */
 #include "base/relay_hints.h"
-#include "parts.h"
 #include "socket/relays.h"
 
 /* Returns whether the request was sent.  Otherwise it has been refused. */
@@ -43,68 +39,20 @@ forward(struct program *program, const struct request *request,
   return ok;
 }
 
-static bool
-has_supervisor(const struct server *server, const struct instance *instance)
+void
+relay_to_proxy(struct program *program, const struct request *request,
+               const struct choice *choice, const struct instance *instance)
 {
-  char name[PARTS_NAME_BYTES + sizeof PARTS_PROCESSES];
-  (void)snprintf(name, sizeof name, "%s" PARTS_PROCESSES,
-                 instance_name(instance));
-  const struct instance *const part =
-    names_instance(server, term_slice(name, strlen(name)));
-  return part != NULL && instance_kind(part) == INSTANCE_CHILDREN;
-}
-
-static bool
-relay_to_key(struct program *program, const struct request *request,
-             struct instance *instance, const struct holt_key *key)
-{
-  struct choice choice = { .server = program->server };
-  const struct dist *const dist = program->server->config.dist;
-  const struct holt_replica *const replica = instance_replica(instance);
-  const struct term_slice name =
-    term_slice(holt_key_bytes(key), holt_key_size(key));
-  struct holt_view view;
-  const bool found = holt_replica_find(replica, name.bytes, name.size, &view);
-  if (found) {
-    choice.holder = dist_peer_by_node(dist, view.node, view.node_size);
-    if (view.local ||
-        (choice.holder != NULL && !dist_peer_is_beam(choice.holder))) {
-      return false; /* Programs do not move. */
-    }
-  }
+  const bool is_call = request->op == SOCKET_CALL;
   struct pin *const pin = relays_pin(program, instance);
   if (pin == NULL) {
     program_refuse(program, request->id, SOCKET_NO_MEMORY,
                    "the daemon is out of memory");
-    return true;
+  } else if (forward(program, request, choice, is_call ? "call" : "send",
+                     request->key, choice->is_known) &&
+             (!is_call || request->is_async)) {
+    pin->peer = choice->relay->peer;
   }
-  choice.pinned = pin->peer;
-  relays_choose(&choice, instance);
-  if (choice.relay == NULL ||
-      (choice.is_holder_without && choice.relay->peer != pin->peer)) {
-    return false;
-  }
-  const bool is_call = request->op == SOCKET_CALL;
-  if (forward(program, request, &choice, is_call ? "call" : "send", name,
-              found) &&
-      !is_call) {
-    pin->peer = choice.relay->peer;
-  }
-  return true;
-}
-
-bool
-relay_request(struct program *program, const struct request *request)
-{
-  struct holt_key key;
-  struct instance *const instance = names_open(program, request, &key);
-  if (instance == NULL) {
-    return true;
-  }
-  const bool served = has_supervisor(program->server, instance) &&
-                      relay_to_key(program, request, instance, &key);
-  holt_key_deinit(&key);
-  return served;
 }
 
 bool
@@ -125,13 +73,19 @@ relay_ask_for_groups(struct program *program, const struct request *request,
 
 void
 relay_cancel(struct program *program, uint32_t id, struct dist_peer *peer,
-             struct term_slice relay)
+             struct term_slice relay, uint64_t trip)
 {
   struct term_writer message;
   term_writer_init(&message, &program->server->mem, 0);
-  term_put_tuple(&message, 3);
-  term_put_atom(&message, "cancel");
-  term_put_slice(&message, term_writer_slice(&program->pid));
+  if (trip == TIES_PROXY) {
+    term_put_tuple(&message, 3);
+    term_put_atom(&message, "cancel");
+    term_put_slice(&message, term_writer_slice(&program->pid));
+  } else {
+    trips_begin_message(&message, program->server, trip);
+    term_put_tuple(&message, 2);
+    term_put_atom(&message, "cancel");
+  }
   ties_put_ref(&message, program, id);
   const struct control control = { .op = CONTROL_SEND,
                                    .from = term_writer_slice(&program->pid),
@@ -143,6 +97,14 @@ relay_cancel(struct program *program, uint32_t id, struct dist_peer *peer,
     program_drop(program, "the daemon has no memory for its messages");
   }
   term_writer_deinit(&message);
+}
+
+void
+relay_refuse_not_ready(struct program *program, uint32_t id)
+{
+  program_refuse(program, id, SOCKET_NOT_READY,
+                 "the daemon and a BEAM member of the instance are not in "
+                 "sync; see holt health");
 }
 
 void
@@ -166,8 +128,6 @@ relay_result(struct program *program, uint32_t id, struct term_slice result)
                    "the instance is a registry without groups; expected a "
                    "group scope or a names instance");
   } else {
-    program_refuse(program, id, SOCKET_NOT_READY,
-                   "the daemon and a BEAM member of the instance are not in "
-                   "sync; see holt health");
+    relay_refuse_not_ready(program, id);
   }
 }

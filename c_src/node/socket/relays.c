@@ -24,14 +24,14 @@ find(const struct server *server, const struct dist_peer *peer)
 
 static const char name[] = "\x77\x0aholt_relay";
 
-/* A relay of release 0.5.0 ignores this question. */
+/* A relay ignores a question that is newer than its release. */
 static void
-ask_for_entities(struct server *server, struct relay *relay)
+ask(struct server *server, struct relay *relay, const char *question)
 {
   struct term_writer terms;
   term_writer_init(&terms, &server->mem, 0);
   term_put_tuple(&terms, 2);
-  term_put_atom(&terms, "probe_entities");
+  term_put_atom(&terms, question);
   const size_t pid_at = terms.size;
   dist_pid_encode(&terms, server->config.dist, SERVER_PUBLISHER, 0);
   relay->probed_ms = uv_now(server->config.loop);
@@ -48,7 +48,7 @@ ask_for_entities(struct server *server, struct relay *relay)
 }
 
 /* The node answers with the relay's pid, or else the monitor fires.  By then it
- * has answered the question about entities, if it ever will. */
+ * has answered the other questions, if it ever will. */
 static void
 probe(struct server *server, struct relay *relay)
 {
@@ -61,7 +61,8 @@ probe(struct server *server, struct relay *relay)
   dist_pid_encode(&terms, dist, SERVER_PUBLISHER, 0);
   const size_t ref_at = terms.size;
   ref_put(&terms, dist, SERVER_PUBLISHER, 0);
-  ask_for_entities(server, relay);
+  ask(server, relay, "probe_entities");
+  ask(server, relay, "probe_trips");
   if (terms.error == 0) {
     struct control control = {
       .op = CONTROL_MONITOR,
@@ -94,6 +95,7 @@ relay_of(struct server *server, struct dist_peer *peer)
     relay = holt_mem_zalloc(&server->mem, sizeof *relay);
     if (relay != NULL) {
       relay->peer = peer;
+      list_init(&relay->trips);
       term_writer_init(&relay->pid, &server->mem, 0);
       list_add(&server->relays, &relay->link);
       probe(server, relay);
@@ -102,6 +104,30 @@ relay_of(struct server *server, struct dist_peer *peer)
     probe(server, relay);
   }
   return relay;
+}
+
+static void
+set_absent(struct relay *relay)
+{
+  relay->state = RELAY_ABSENT;
+  relay->serves_entities = false;
+  relay->serves_trips = false;
+}
+
+/* {holt_relay_closed, Trip} */
+static bool
+take_closed(struct relay *relay, struct term_slice payload)
+{
+  struct holt_etf_reader reader = term_reader(payload);
+  uint64_t last = 0;
+  if (!term_read_tuple(&reader, 2) ||
+      !term_read_atom_is(&reader, "holt_relay_closed") ||
+      !term_read_uint(&reader, &last)) {
+    return false;
+  }
+  set_absent(relay);
+  trips_refuse_after(relay, last);
+  return true;
 }
 
 bool
@@ -113,6 +139,13 @@ relay_take_answer(struct server *server, const struct dist_message *message)
   struct relay *const relay = find(server, message->peer);
   if (relay != NULL && term_is_atom(message->payload, "holt_relay_entities")) {
     relay->serves_entities = true;
+    return true;
+  }
+  if (relay != NULL && term_is_atom(message->payload, "holt_relay_trips")) {
+    relay->serves_trips = true;
+    return true;
+  }
+  if (relay != NULL && take_closed(relay, message->payload)) {
     return true;
   }
   if (!term_read_tuple(&reader, 2) ||
@@ -133,8 +166,26 @@ relay_exited(struct server *server, const struct dist_peer *peer)
 {
   struct relay *const relay = find(server, peer);
   if (relay != NULL) {
-    relay->state = RELAY_ABSENT;
-    relay->serves_entities = false;
+    set_absent(relay);
+    trips_abandon(relay, "has exited");
+  }
+}
+
+void
+relays_note_heard(struct server *server, const struct dist_peer *peer)
+{
+  struct relay *const relay = find(server, peer);
+  if (relay != NULL) {
+    relay->heard_ms = uv_now(server->config.loop);
+  }
+}
+
+void
+relay_silent(struct server *server, const struct dist_peer *peer)
+{
+  struct relay *const relay = find(server, peer);
+  if (relay != NULL) {
+    trips_abandon(relay, "has fallen silent");
   }
 }
 
@@ -155,6 +206,7 @@ relay_forget(struct server *server, const struct dist_peer *peer)
   {
     struct relay *const relay = list_thing(link, struct relay, link);
     if (peer == NULL || relay->peer == peer) {
+      trips_abandon(relay, "is disconnected");
       list_remove(&relay->link);
       term_writer_deinit(&relay->pid);
       holt_mem_free(&server->mem, relay, sizeof *relay);
@@ -173,64 +225,109 @@ rank_of(const struct choice *choice, const struct relay *relay)
 {
   const bool is_present = relay->state == RELAY_PRESENT;
   if (relay->peer == choice->pinned) {
-    return 5;
+    return 7;
   }
   if (choice->needs_entities && is_present && !relay->serves_entities) {
     return 1;
   }
-  if (relay->peer == choice->holder) {
-    return 4;
+  const bool is_proxy = is_present && !relay->serves_trips;
+  if (relay->peer == choice->holder && !(is_proxy && choice->prefers_trips)) {
+    return 6;
   }
-  return is_present ? 3 : 2;
+  if (is_proxy) {
+    return 3;
+  }
+  if (!is_present) {
+    return 2;
+  }
+  return relay->peer == choice->preferred ? 5 : 4;
 }
 
 static void
-consider(void *user, const struct holt_actor_info *actor)
+consider(void *user, struct relay *relay, struct term_slice instance)
 {
   struct choice *const choice = user;
-  const struct holt_member *const member = &actor->member;
-  struct dist_peer *const peer =
-    !actor->self && !actor->paused && actor->sight == HOLT_SIGHT_CONNECTED
-      ? dist_peer_by_node(choice->server->config.dist, member->node,
-                          member->node_size)
-      : NULL;
-  struct relay *const relay = peer != NULL && dist_peer_is_beam(peer)
-                                ? relay_of(choice->server, peer)
-                                : NULL;
-  if (relay == NULL) {
-    return;
-  }
-  if (relay->state == RELAY_ABSENT) {
-    choice->is_holder_without |= peer == choice->holder;
+  if (relay->state == RELAY_ABSENT ||
+      (relay->state == RELAY_PRESENT && choice->needs_trips &&
+       !relay->serves_trips)) {
+    choice->is_holder_without |= relay->peer == choice->holder;
     return;
   }
   /* A release upgrade can replace the code of a running relay. */
   if (choice->needs_entities && !relay->serves_entities &&
       is_probe_due(choice->server, relay)) {
-    ask_for_entities(choice->server, relay);
+    ask(choice->server, relay, "probe_entities");
   }
   const unsigned rank = rank_of(choice, relay);
   if (rank > choice->rank) {
     choice->rank = rank;
     choice->relay = relay;
-    choice->instance = term_slice(member->name, member->name_size);
+    choice->instance = instance;
   }
+}
+
+struct visit {
+  struct server *server;
+  relays_visit_fn function;
+  void *user;
+};
+
+static void
+visit_member(void *user, const struct holt_actor_info *actor)
+{
+  const struct visit *const visit = user;
+  const struct holt_member *const member = &actor->member;
+  struct dist_peer *const peer =
+    !actor->self && !actor->paused && actor->sight == HOLT_SIGHT_CONNECTED
+      ? dist_peer_by_node(visit->server->config.dist, member->node,
+                          member->node_size)
+      : NULL;
+  struct relay *const relay = peer != NULL && dist_peer_is_beam(peer)
+                                ? relay_of(visit->server, peer)
+                                : NULL;
+  if (relay != NULL) {
+    visit->function(visit->user, relay,
+                    term_slice(member->name, member->name_size));
+  }
+}
+
+void
+relays_each(struct server *server, const struct instance *instance,
+            relays_visit_fn visit, void *user)
+{
+  struct visit all = { .server = server, .function = visit, .user = user };
+  holt_replica_actors(instance_replica(instance), visit_member, &all);
 }
 
 void
 relays_choose(struct choice *choice, const struct instance *instance)
 {
-  holt_replica_actors(instance_replica(instance), consider, choice);
+  relays_each(choice->server, instance, consider, choice);
+}
+
+static size_t
+index_of(const struct server *server, const struct instance *instance)
+{
+  size_t index = 0;
+  while (server->config.instances[index] != instance) {
+    index++;
+  }
+  return index;
+}
+
+const struct dist_peer *
+relays_pinned(const struct program *program, const struct instance *instance)
+{
+  return program != NULL && program->pins != NULL
+           ? program->pins[index_of(program->server, instance)].peer
+           : NULL;
 }
 
 struct pin *
 relays_pin(struct program *program, const struct instance *instance)
 {
   const struct server_config *const config = &program->server->config;
-  size_t index = 0;
-  while (config->instances[index] != instance) {
-    index++;
-  }
+  const size_t index = index_of(program->server, instance);
   if (program->pins == NULL) {
     program->pins = holt_mem_zalloc(
       &program->server->mem, config->instances_count * sizeof *program->pins);
@@ -255,6 +352,19 @@ relays_admit(struct program *program, const struct request *request,
 }
 
 bool
+relays_post(struct server *server, const struct relay *relay,
+            const struct term_writer *message)
+{
+  const struct control control = { .op = CONTROL_SEND,
+                                   .to = term_writer_slice(&relay->pid),
+                                   .payload = term_writer_slice(message) };
+  if (message->error == 0) {
+    route_signal(server, relay->peer, &control);
+  }
+  return message->error == 0;
+}
+
+bool
 relays_send(struct program *program, const struct request *request,
             const struct relay *relay, const struct term_writer *message)
 {
@@ -268,7 +378,7 @@ relays_send(struct program *program, const struct request *request,
     return false;
   }
   if (request->id != 0 &&
-      !ties_watch(program, request, relay->peer, control.to, true)) {
+      !ties_watch(program, request, relay->peer, control.to, TIES_PROXY)) {
     return false;
   }
   route_signal(program->server, relay->peer, &control);

@@ -24,6 +24,8 @@ static const char *const forms[] = {
   [SOCKET_MEMBERS] = "ikn",     [SOCKET_WATCH_NAME] = "ik",
   [SOCKET_WATCH_GROUP] = "ik",  [SOCKET_STANDBY] = "ikv",
   [SOCKET_TIMED_CALL] = "ikvt", [SOCKET_NEXT_HOLDER] = "n",
+  [SOCKET_ASYNC_CALL] = "ikvt", [SOCKET_LOOKUP] = "ik",
+  [SOCKET_SET_VALUE] = "ikv",
 };
 
 static bool
@@ -78,7 +80,8 @@ request_read(struct request *request, struct term_slice frame)
       return "its frame has a malformed term";
     }
   }
-  if (request->op == SOCKET_TIMED_CALL) {
+  request->is_async = request->op == SOCKET_ASYNC_CALL;
+  if (request->op == SOCKET_TIMED_CALL || request->is_async) {
     request->op = SOCKET_CALL;
   }
   return term_read_end(&reader) ? NULL : "its frame has trailing bytes";

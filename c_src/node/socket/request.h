@@ -21,11 +21,12 @@ struct request {
   struct term_slice key;      /* A key, group, destination or From. */
   struct term_slice value;    /* A value, metadata or message. */
   uint64_t timeout_ms;        /* What is left of it; UINT32_MAX: none. */
+  bool is_async;
   struct entity_options entity;
 };
 
 /* Takes a frame without its length.  Returns NULL, or what is wrong with it.  A
- * SOCKET_TIMED_CALL is read as a SOCKET_CALL with a timeout. */
+ * SOCKET_TIMED_CALL or SOCKET_ASYNC_CALL is read as a SOCKET_CALL. */
 const char *request_read(struct request *request, struct term_slice frame);
 
 /* Looks for what the syntax of a well-formed term does not show, but would make

@@ -9,13 +9,46 @@ struct destination {
   size_t queued;
 };
 
+/* A server without gen_server may send {Tag, Reply} to the pid in From, which
+ * is the program's.  In a relayed call, the tag is an alias of the process that
+ * waits for the reply.  Returns whether the message has gone there. */
+static bool
+pass_to_relay(struct program *program, struct term_slice message)
+{
+  struct holt_etf_reader reader = term_reader(message);
+  struct holt_etf_token ref;
+  struct control control = { .op = CONTROL_ALIAS_SEND,
+                             .from = term_writer_slice(&program->pid),
+                             .payload = message };
+  if (!term_read_tuple(&reader, 2)) {
+    return false;
+  }
+  const struct term_slice tag =
+    term_slice(reader.at, (size_t)(reader.end - reader.at));
+  if (!control_alias(tag, &control.ref)) {
+    return false;
+  }
+  reader = term_reader(control.ref);
+  struct dist_peer *const peer =
+    holt_etf_next(&reader, &ref) == 0
+      ? dist_peer_by_node(program->server->config.dist, ref.node, ref.node_size)
+      : NULL;
+  if (peer == NULL || !dist_peer_is_beam(peer) ||
+      holt_etf_check(message.bytes, message.size) != 0) {
+    return false;
+  }
+  route_signal(program->server, peer, &control);
+  return true;
+}
+
 void
 route_deliver(struct server *server, uint32_t id, struct term_slice message)
 {
   struct program *const program = program_by_id(server, id);
   if (id == SERVER_PUBLISHER) {
     publish_collect(server, message);
-  } else if (program != NULL && !ties_take_reply(program, message)) {
+  } else if (program != NULL && !ties_take_reply(program, message) &&
+             !pass_to_relay(program, message)) {
     program_send(program, SOCKET_MESSAGE, 0, &message, 1);
   }
 }
@@ -152,7 +185,7 @@ call(struct program *program, const struct request *request,
     program_refuse(program, request->id, SOCKET_BADARG,
                    "the destination is this program, which cannot call itself");
   } else if (ties_watch(program, request, destination->peer, destination->to,
-                        false)) {
+                        TIES_DIRECT)) {
     send_message(program, destination, term_writer_slice(&message));
   }
   term_writer_deinit(&message);
@@ -172,26 +205,66 @@ route_to(struct program *program, const struct request *request,
     send_message(program, &destination, request->value);
     program_ok(program, request->id);
   } else if (ties_watch(program, request, destination.peer, destination.to,
-                        false)) {
+                        TIES_DIRECT)) {
     program_ok(program, request->id);
   }
 }
 
 void
-route_request(struct program *program, const struct request *request)
+route_directly(struct program *program, const struct request *request)
 {
   struct term_writer pid;
   term_writer_init(&pid, &program->server->mem, 0);
-  if (request->id == 0 && request->op != SOCKET_SEND) {
-    program_drop(program, "it sent a call or a monitor without an id");
-  } else if (request->instance.size == 0) {
+  if (request->instance.size == 0) {
     route_to(program, request, request->key);
-  } else if ((request->op == SOCKET_MONITOR ||
-              !relay_request(program, request)) &&
-             names_resolve(program, request, &pid)) {
+  } else if (names_resolve(program, request, &pid)) {
     route_to(program, request, term_writer_slice(&pid));
   }
   term_writer_deinit(&pid);
+}
+
+/* Returns the connection to the node of a pid or of {Name, Node}, or NULL. */
+static struct dist_peer *
+peer_of(const struct server *server, struct term_slice to)
+{
+  struct holt_etf_reader reader = term_reader(to);
+  struct term_slice name;
+  struct term_pid pid;
+  const bool has_node =
+    term_is_pid(to, &pid) ||
+    (term_read_tuple(&reader, 2) && term_read_atom(&reader, &name) &&
+     term_read_atom(&reader, &pid.node));
+  return has_node ? dist_peer_by_node(server->config.dist, pid.node.bytes,
+                                      pid.node.size)
+                  : NULL;
+}
+
+bool
+route_message(struct server *server, struct term_slice to,
+              struct term_slice message)
+{
+  const struct control control = { .op = CONTROL_SEND,
+                                   .to = to,
+                                   .payload = message };
+  struct term_pid pid;
+  if (to.size == 0 || !term_is_pid(to, &pid)) {
+    return false;
+  }
+  struct dist_peer *const peer = peer_of(server, to);
+  route_signal(server, peer, &control);
+  return peer != NULL || dist_owns(server->config.dist, &pid);
+}
+
+bool
+route_is_congested(const struct server *server, struct term_slice to)
+{
+  if (to.size == 0) {
+    return false;
+  }
+  const struct dist_peer *const peer = peer_of(server, to);
+  const struct program *const program = program_by_pid(server, to);
+  return (peer != NULL && dist_peer_queued(peer) > CONGESTED_BYTES) ||
+         (program != NULL && program->connection.out.size > CONGESTED_BYTES);
 }
 
 static int

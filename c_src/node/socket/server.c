@@ -49,7 +49,9 @@ cancel(struct program *program, const struct request *request)
                    term_slice(revision, sizeof revision));
     return;
   }
+  (void)async_end(program, id);
   ties_cancel(program, id);
+  lanes_cancel(program, id);
   watchers_cancel(program, id);
   program_ok(program, request->id);
 }
@@ -66,14 +68,14 @@ serve(struct program *program, const struct request *request)
     break;
   case SOCKET_SEND:
   case SOCKET_CALL:
+  case SOCKET_ENTITY:
+    lanes_request(program, request);
+    break;
   case SOCKET_MONITOR:
-    route_request(program, request);
+    route_directly(program, request);
     break;
   case SOCKET_CANCEL:
     cancel(program, request);
-    break;
-  case SOCKET_ENTITY:
-    entity_request(program, request);
     break;
   case SOCKET_GET:
   case SOCKET_ENTRIES:
@@ -115,8 +117,15 @@ on_frame(struct connection *connection, struct term_slice frame)
       request.op != SOCKET_NEXT_HOLDER) {
     wrong = "it sent a request that needs a result without an id";
   }
+  if (wrong == NULL && request.id == 0 &&
+      (request.op == SOCKET_CALL || request.op == SOCKET_MONITOR)) {
+    wrong = "it sent a call or a monitor without an id";
+  }
   if (wrong != NULL) {
     program_drop(program, wrong);
+    return;
+  }
+  if (request.is_async && !async_begin(program, &request)) {
     return;
   }
   stall_note_request(program, &request);
@@ -147,7 +156,9 @@ server_message(struct server *server, const struct dist_message *message)
   if (message->name.size > 0) {
     publish_message(server, message);
   } else if (message->id != SERVER_PUBLISHER ||
-             !relay_take_answer(server, message)) {
+             !(trips_take_report(server, message) ||
+               questions_take_answer(server, message) ||
+               relay_take_answer(server, message))) {
     route_deliver(server, message->id, message->payload);
   }
 }
@@ -160,6 +171,7 @@ server_signal(struct server *server, struct dist_peer *peer, uint32_t id,
   if (program != NULL) {
     ties_signal(program, peer, control);
   } else if (id == SERVER_PUBLISHER && control->op == CONTROL_MONITOR_EXIT) {
+    ties_relay_exited(server, peer, control->reason);
     relay_exited(server, peer);
   }
 }
@@ -176,6 +188,7 @@ void
 server_peer_silent(struct server *server, const struct dist_peer *peer)
 {
   ties_peer_silent(server, peer);
+  relay_silent(server, peer);
 }
 
 void
@@ -325,6 +338,9 @@ init(struct server *server, const struct server_config *config)
   server->mem.bytes_max = MEMORY_BYTES_MAX;
   list_init(&server->programs);
   list_init(&server->relays);
+  list_init(&server->orphans);
+  list_init(&server->stalled);
+  catalog_init(&server->catalog);
   list_init(&server->pending);
   list_init(&server->listings);
   topics_init(&server->topics, config->loop, config->turn, &server->mem,
@@ -343,6 +359,8 @@ init(struct server *server, const struct server_config *config)
   (void)uv_prepare_init(config->loop, &server->prepare);
   (void)uv_timer_init(config->loop, &server->timer);
   (void)uv_timer_init(config->loop, &server->stall_timer);
+  (void)uv_timer_init(config->loop, &server->retry_timer);
+  server->retry_timer.data = server;
   server->listener.data = server;
   server->prepare.data = server;
   server->timer.data = server;
@@ -402,6 +420,7 @@ server_stop(struct server *server)
     read_forget(server, NULL);
     pending_forget(server, NULL);
     relay_forget(server, NULL);
+    lanes_stop(server);
     uv_close((uv_handle_t *)&server->timer, NULL);
   }
 }

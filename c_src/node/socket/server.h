@@ -6,8 +6,10 @@
  *     request.c     decoding frames
  *     program.c     a connection: output, limits and exit
  *     stall.c       dropping programs that have stopped reading
+ *     lane.h        the order of the requests to one target, in four files
+ *     async.c       the timeouts of calls that a program does not wait for
  *     route.c       sending, calling and replying
- *     relay.c       the same through a BEAM member, for processes that move
+ *     relay.c       the same through a BEAM member of an older release
  *     entity.c      requests to entities that outlast a relay
  *     relays.c      finding and choosing that member
  *     ties.c        monitors and links
@@ -55,8 +57,12 @@ void server_review_names(struct server *server);
 /* Removes the socket, and ends all programs with the reason shutdown. */
 void server_close(struct server *server);
 
-/* The same, but neither dist nor the instances are used afterwards.  Call
- * server_delete() once the loop has ended.  All three accept NULL. */
+/* Returns whether no request is waiting or on its way.  Accepts NULL. */
+bool server_has_delivered(const struct server *server);
+
+/* The same as server_close(), but neither dist nor the instances are used
+ * afterwards.  Call server_delete() once the loop has ended.  All three accept
+ * NULL. */
 void server_stop(struct server *server);
 void server_delete(struct server *server);
 

@@ -7,6 +7,7 @@
 
 #include "dist/connection.h"
 #include "dist/control.h"
+#include "socket/catalog.h"
 #include "socket/request.h"
 #include "socket/server.h"
 #include "socket/topics.h"
@@ -37,6 +38,7 @@ struct server {
   uv_prepare_t prepare;
   uv_timer_t timer;       /* Polls what is pending. */
   uv_timer_t stall_timer; /* Runs while any program has a long queue. */
+  uv_timer_t retry_timer; /* Runs while any lane is stalled. */
   bool closed;
   bool stopped;
   bool accept_due; /* A connection could not be accepted for lack of memory. */
@@ -44,6 +46,11 @@ struct server {
   size_t programs_max;
   struct list programs;
   struct list relays;
+  struct list orphans; /* The lanes of programs that have exited. */
+  struct list stalled; /* Lanes that wait for the retry timer. */
+  size_t lane_bytes;
+  uint64_t last_trip;
+  uint64_t last_question;
   struct list pending;
   size_t pending_count;
   uint64_t pending_number;
@@ -51,11 +58,13 @@ struct server {
   size_t listings_count;
   uint64_t last_cursor;
   struct topics topics;
+  struct catalog catalog;
   struct list by_id[SERVER_PROGRAM_BUCKETS];
   struct list ties[SERVER_TIE_BUCKETS];
 };
 
-/* The node whose relay has taken a program's casts for an instance. */
+/* The node whose proxy has taken a program's casts for an instance.  It never
+ * says when they are delivered, so all later requests go there too. */
 struct pin {
   struct dist_peer *peer;
 };
@@ -70,6 +79,10 @@ struct program {
   const char *exit_reason; /* An atom; NULL while it is alive. */
   struct list ties;
   size_t ties_count;
+  struct list lanes;
+  size_t lane_bytes;
+  struct list asyncs;
+  size_t asyncs_count;
   uint64_t progress_ms; /* The connection's, at the latest check. */
   unsigned stalls; /* Checks of a long queue since it last made progress. */
   size_t pushed_bytes;
@@ -142,16 +155,58 @@ void route_deliver(struct server *server, uint32_t id,
 bool route_admit(struct program *program, const struct request *request,
                  size_t queued);
 
-/* Serve SEND, CALL and MONITOR; REPLY. */
-void route_request(struct program *program, const struct request *request);
+/* Serves a SEND, CALL or MONITOR without a relay. */
+void route_directly(struct program *program, const struct request *request);
+
 void route_reply(struct program *program, const struct request *request);
+
+/* Sends a message whose program is not waiting.  Returns false unless to is the
+ * pid of this or a connected node. */
+bool route_message(struct server *server, struct term_slice to,
+                   struct term_slice message);
+
+/* Accepts any term, and an empty one. */
+bool route_is_congested(const struct server *server, struct term_slice to);
+
+/*--------------------------------------------------------------------
+ * lanes.c, trips.c and questions.c; see lane.h */
+
+/* Serves SEND, CALL and ENTITY. */
+void lanes_request(struct program *program, const struct request *request);
+
+/* Ends a call that has not left yet, if there is one with this id. */
+void lanes_cancel(struct program *program, uint32_t id);
+
+/* The messages that the daemon has accepted stay in their lanes. */
+void lanes_release(struct program *program);
+
+/* Frees all lanes, once no relay is left. */
+void lanes_stop(struct server *server);
+
+/* Writes {trip, Daemon, Trip, ...} up to its last element. */
+void trips_begin_message(struct term_writer *message,
+                         const struct server *server, uint64_t trip);
+
+/* Return whether the message is of their kind. */
+bool trips_take_report(struct server *server,
+                       const struct dist_message *message);
+bool questions_take_answer(struct server *server,
+                           const struct dist_message *message);
+
+/*--------------------------------------------------------------------
+ * async.c */
+
+/* After false, the program has been dropped. */
+bool async_begin(struct program *program, const struct request *request);
+
+/* Both return whether an async call with this id was open. */
+bool async_is_open(const struct program *program, uint32_t id);
+bool async_end(struct program *program, uint32_t id);
+
+void async_release(struct program *program);
 
 /*--------------------------------------------------------------------
  * relay.c */
-
-/* Serves a SEND or CALL to a key.  Returns false if it is to go straight to the
- * pid instead. */
-bool relay_request(struct program *program, const struct request *request);
 
 /* Has a BEAM member refuse a request about groups: with BADARG if the registry
  * has none, or else with NOT_READY.  Returns false if no member has a relay. */
@@ -160,17 +215,19 @@ bool relay_ask_for_groups(struct program *program,
                           struct instance *registry);
 
 void relay_cancel(struct program *program, uint32_t id, struct dist_peer *peer,
-                  struct term_slice relay);
+                  struct term_slice relay, uint64_t trip);
+void relay_refuse_not_ready(struct program *program, uint32_t id);
 void relay_result(struct program *program, uint32_t id,
                   struct term_slice result);
 
 /*--------------------------------------------------------------------
  * relays.c */
 
-/* Returns whether the message is the answer to a probe. */
+/* Returns whether the message answers a probe, or closes a relay. */
 bool relay_take_answer(struct server *server,
                        const struct dist_message *message);
 void relay_exited(struct server *server, const struct dist_peer *peer);
+void relay_silent(struct server *server, const struct dist_peer *peer);
 
 /* Forgets the relay of a peer, or all for NULL. */
 void relay_forget(struct server *server, const struct dist_peer *peer);
@@ -178,7 +235,10 @@ void relay_forget(struct server *server, const struct dist_peer *peer);
 /*--------------------------------------------------------------------
  * entity.c */
 
-void entity_request(struct program *program, const struct request *request);
+/* Writes a request's last two elements: {call | cast, Request}, Options. */
+void entity_put_operation(struct term_writer *message,
+                          const struct program *program,
+                          const struct request *request);
 
 /* Answer the request of this id, which went to a relay on peer. */
 void entity_result(struct program *program, uint32_t id, struct dist_peer *peer,
@@ -193,11 +253,18 @@ void entity_relay_lost(struct program *program, uint32_t id,
 void ties_put_ref(struct term_writer *writer, const struct program *program,
                   uint32_t id);
 
+/* Stand for the number of a trip in a request that is on none. */
+#define TIES_DIRECT 0u
+#define TIES_PROXY UINT64_MAX
+
 /* Records a CALL or MONITOR of target, a pid or an atom, or a request to a
  * relay.  After false, the request has been answered or the program dropped. */
 bool ties_watch(struct program *program, const struct request *request,
                 struct dist_peer *peer, struct term_slice target,
-                bool is_relayed);
+                uint64_t trip);
+
+/* Forgets a call that this trip has refused.  Returns whether it was open. */
+bool ties_withdraw(struct program *program, uint32_t id, uint64_t trip);
 
 /* Ends a call or monitor, if there is one with this id. */
 void ties_cancel(struct program *program, uint32_t id);
@@ -210,8 +277,12 @@ void ties_signal(struct program *program, struct dist_peer *peer,
                  const struct control *control);
 void ties_peer_down(struct server *server, const struct dist_peer *peer);
 
-/* Gives up the requests to entities that a silent node relays.  Its connection
- * may stay open for another minute. */
+/* Fails the calls on the trips of a relay. */
+void ties_relay_exited(struct server *server, const struct dist_peer *peer,
+                       struct term_slice reason);
+
+/* Gives up the async calls and the requests to entities that a silent node
+ * relays.  Its connection may stay open for another minute. */
 void ties_peer_silent(struct server *server, const struct dist_peer *peer);
 
 /* Notifies the other side of each monitor and link of an exited program. */
@@ -238,6 +309,9 @@ struct instance *names_open(struct program *program,
                             const struct request *request,
                             struct holt_key *key);
 
+void names_refuse_unknown(struct program *program, uint32_t id,
+                          const struct instance *instance);
+
 /* Writes the pid that holds the request's key, or refuses the request. */
 bool names_resolve(struct program *program, const struct request *request,
                    struct term_writer *pid);
@@ -256,7 +330,8 @@ bool names_remove(struct program *program, struct instance *instance,
 bool names_has_row(const struct program *program,
                    const struct instance *instance, struct term_slice key);
 
-/* Serves REGISTER, STANDBY, UNREGISTER, WHEREIS, JOIN and LEAVE. */
+/* Serves REGISTER, STANDBY, UNREGISTER, SET_VALUE, WHEREIS, LOOKUP, JOIN and
+ * LEAVE. */
 void names_request(struct program *program, const struct request *request);
 
 void names_release(const struct program *program);

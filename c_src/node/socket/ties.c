@@ -24,7 +24,7 @@ struct tie {
   enum tie_kind kind;
   uint32_t id;
   bool is_call;
-  bool is_relayed;
+  uint64_t trip;     /* Or TIES_DIRECT or TIES_PROXY. */
   bool is_to_entity; /* A request of the type SOCKET_ENTITY. */
   struct term_slice key;
   struct term_slice other; /* A pid, or the atom of a registered name. */
@@ -129,13 +129,20 @@ read_ref(const struct program *program, struct holt_etf_reader *reader)
   return id <= UINT32_MAX ? (uint32_t)id : 0;
 }
 
-/* Sends MONITOR or DEMONITOR. */
+static bool
+is_on_trip(const struct tie *tie)
+{
+  return tie->trip != TIES_DIRECT && tie->trip != TIES_PROXY;
+}
+
+/* Sends MONITOR or DEMONITOR.  The calls on trips share the monitor with which
+ * the daemon has probed their relay. */
 static void
 signal_target(const struct tie *tie, enum control_op op)
 {
   struct program *const program = tie->program;
   struct term_writer ref;
-  if (program->server->stopped) {
+  if (program->server->stopped || is_on_trip(tie)) {
     return;
   }
   term_writer_init(&ref, &program->server->mem, 0);
@@ -154,14 +161,14 @@ signal_target(const struct tie *tie, enum control_op op)
 
 bool
 ties_watch(struct program *program, const struct request *request,
-           struct dist_peer *peer, struct term_slice target, bool is_relayed)
+           struct dist_peer *peer, struct term_slice target, uint64_t trip)
 {
   const struct tie tie = { .program = program,
                            .peer = peer,
                            .kind = TIE_WATCHING,
                            .id = request->id,
                            .is_call = request->op != SOCKET_MONITOR,
-                           .is_relayed = is_relayed,
+                           .trip = trip,
                            .is_to_entity = request->op == SOCKET_ENTITY,
                            .key = term_slice(&request->id, sizeof request->id),
                            .other = target };
@@ -178,17 +185,34 @@ ties_watch(struct program *program, const struct request *request,
   return true;
 }
 
+static void
+cancel(struct tie *tie)
+{
+  if (tie->trip != TIES_DIRECT && !tie->program->server->stopped) {
+    relay_cancel(tie->program, tie->id, tie->peer, tie->other, tie->trip);
+  }
+  signal_target(tie, CONTROL_DEMONITOR);
+  forget(tie);
+}
+
 void
 ties_cancel(struct program *program, uint32_t id)
 {
   struct tie *const tie = find_watching(program, id);
   if (tie != NULL) {
-    if (tie->is_relayed) {
-      relay_cancel(program, id, tie->peer, tie->other);
-    }
-    signal_target(tie, CONTROL_DEMONITOR);
+    cancel(tie);
+  }
+}
+
+bool
+ties_withdraw(struct program *program, uint32_t id, uint64_t trip)
+{
+  struct tie *const tie = find_watching(program, id);
+  const bool is_open = tie != NULL && tie->trip == trip;
+  if (is_open) {
     forget(tie);
   }
+  return is_open;
 }
 
 bool
@@ -203,7 +227,7 @@ ties_take_reply(struct program *program, struct term_slice message)
       term_slice(reader.at, (size_t)(reader.end - reader.at));
     if (tie->is_to_entity) {
       entity_result(program, id, tie->peer, tie->other, reply);
-    } else if (tie->is_relayed) {
+    } else if (tie->trip != TIES_DIRECT) {
       relay_result(program, id, reply);
     } else {
       program_result(program, id, SOCKET_OK, reply);
@@ -227,7 +251,7 @@ other_exited(struct tie *tie, struct term_slice reason)
   const struct term_slice terms[] = { tie->other, reason };
   if (tie->is_to_entity) {
     entity_relay_lost(tie->program, tie->id, tie->peer);
-  } else if (tie->is_relayed && term_is_atom(reason, "noproc")) {
+  } else if (tie->trip != TIES_DIRECT && term_is_atom(reason, "noproc")) {
     program_refuse(tie->program, tie->id, SOCKET_NOT_READY,
                    "holt has stopped on %s", dist_peer_node(tie->peer));
   } else if (tie->is_call) {
@@ -262,11 +286,11 @@ ties_release(struct program *program)
   {
     struct tie *const tie = list_thing(link, struct tie, link);
     if (tie->kind == TIE_WATCHING) {
-      signal_target(tie, CONTROL_DEMONITOR);
+      cancel(tie);
     } else {
       notify(tie, program->exit_reason);
+      forget(tie);
     }
-    forget(tie);
   }
 }
 
@@ -289,17 +313,42 @@ ties_peer_down(struct server *server, const struct dist_peer *peer)
 }
 
 void
-ties_peer_silent(struct server *server, const struct dist_peer *peer)
+ties_relay_exited(struct server *server, const struct dist_peer *peer,
+                  struct term_slice reason)
 {
   list_each(at, &server->programs)
   {
     struct program *const program = list_thing(at, struct program, link);
     list_each(link, &program->ties)
     {
-      const struct tie *const tie = list_thing(link, struct tie, link);
-      if (tie->peer == peer && tie->is_to_entity) {
+      struct tie *const tie = list_thing(link, struct tie, link);
+      if (tie->peer == peer && is_on_trip(tie)) {
+        other_exited(tie, reason);
+      }
+    }
+  }
+}
+
+void
+ties_peer_silent(struct server *server, const struct dist_peer *peer)
+{
+  uint8_t atom[ATOM_BYTES];
+  const struct term_slice reason = as_atom(atom, "noconnection");
+  list_each(at, &server->programs)
+  {
+    struct program *const program = list_thing(at, struct program, link);
+    list_each(link, &program->ties)
+    {
+      struct tie *const tie = list_thing(link, struct tie, link);
+      if (tie->peer != peer || tie->trip == TIES_DIRECT) {
+        continue;
+      }
+      if (tie->is_to_entity) {
         entity_relay_lost(program, tie->id, peer);
-        ties_cancel(program, tie->id);
+        cancel(tie);
+      } else if (async_is_open(program, tie->id)) {
+        program_result(program, tie->id, SOCKET_EXITED, reason);
+        cancel(tie);
       }
     }
   }

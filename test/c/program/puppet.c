@@ -3,8 +3,8 @@
  *
  * Each packet on standard input is {Function, Instance, A, B, Number}, with
  * binaries for the instance and the two terms; an empty one stands for NULL.
- * The answer is {Code, Text, Type, Term, From, Number, Instance}.  An empty
- * packet ends the program. */
+ * The answer is {Code, Text, Type, Term, From, Number, Instance}.  After
+ * HOLT_FAILED, From is the code.  An empty packet ends the program. */
 #include <poll.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -237,6 +237,138 @@ run_entities(struct puppet *puppet, const struct command *command)
            : run_reads(puppet, command);
 }
 
+/* The keys of stream(). */
+#define STREAM_KEYS 20u
+
+struct stream {
+  holt_client *client;
+  const char *instance;
+  unsigned long sent;
+  unsigned long open;
+  unsigned long failed;
+};
+
+/* Sends the next number of the next key. */
+static void
+stream_send(struct stream *stream, bool is_call)
+{
+  ei_x_buff key;
+  ei_x_buff request;
+  must(ei_x_new(&key) == 0 && ei_x_new(&request) == 0 &&
+       ei_x_encode_ulong(&key, 1 + stream->sent % STREAM_KEYS) == 0 &&
+       ei_x_encode_ulong(&request, 1 + stream->sent / STREAM_KEYS) == 0);
+  const int rv =
+    is_call ? holt_call_async(stream->client, stream->instance, &key, &request,
+                              60000, NULL)
+            : holt_cast(stream->client, stream->instance, &key, &request);
+  stream->sent++;
+  stream->open += rv == 0 && is_call ? 1 : 0;
+  stream->failed += rv != 0 ? 1 : 0;
+  (void)ei_x_free(&key);
+  (void)ei_x_free(&request);
+}
+
+/* Keeps this many calls in flight, with casts between them, until there is a
+ * new command.  The result is {Sent, Failed}. */
+static int
+run_stream(struct puppet *puppet, const struct command *command)
+{
+  struct stream stream = { puppet->client, command->instance, 0, 0, 0 };
+  struct pollfd input = { .fd = 0, .events = POLLIN };
+  holt_client_message message;
+  int rv = 0;
+  do {
+    while (stream.open < (unsigned long)command->number &&
+           poll(&input, 1, 0) == 0) {
+      stream_send(&stream, stream.sent % 3 != 0);
+    }
+    if (stream.open > 0 &&
+        (rv = holt_receive(stream.client, &message, -1)) == 0) {
+      stream.open--;
+      stream.failed += message.type != HOLT_REPLY ? 1 : 0;
+    }
+  } while (rv == 0 && (stream.open > 0 || poll(&input, 1, 0) == 0));
+  must(ei_x_encode_tuple_header(&puppet->result, 2) == 0 &&
+       ei_x_encode_ulong(&puppet->result, stream.sent) == 0 &&
+       ei_x_encode_ulong(&puppet->result, stream.failed) == 0);
+  return rv;
+}
+
+/* Repeats an async call or a cast, up to this many times, and counts them. */
+static int
+repeat(struct puppet *puppet, const struct command *command, bool is_call)
+{
+  int rv = 0;
+  puppet->number = 0;
+  while (rv == 0 && puppet->number < (unsigned long)command->number) {
+    rv = is_call ? holt_call_async(puppet->client, command->instance,
+                                   command->a, command->b, -1, NULL)
+                 : holt_cast(puppet->client, command->instance, command->a,
+                             command->b);
+    puppet->number += rv == 0 ? 1 : 0;
+  }
+  must(ei_x_encode_ulong(&puppet->result, puppet->number) == 0);
+  return rv;
+}
+
+/* The result is {Pid, Value}. */
+static int
+look_up(struct puppet *puppet, const struct command *command)
+{
+  ei_x_buff *const pid = holt_buffer_new();
+  ei_x_buff *const value = holt_buffer_new();
+  must(pid != NULL && value != NULL);
+  const int rv =
+    holt_lookup(puppet->client, command->instance, command->a, pid, value);
+  must(rv ==
+       holt_lookup(puppet->client, command->instance, command->a, NULL, NULL));
+  must(rv != 0 || (ei_x_encode_tuple_header(&puppet->result, 2) == 0 &&
+                   ei_x_append(&puppet->result, pid) == 0 &&
+                   ei_x_append(&puppet->result, value) == 0));
+  holt_buffer_free(pid);
+  holt_buffer_free(value);
+  holt_buffer_free(NULL);
+  return rv;
+}
+
+static int
+run_library(struct puppet *puppet, const struct command *command)
+{
+  if (is(command, "version")) {
+    return ei_x_encode_string(&puppet->result, holt_client_version());
+  }
+  if (is(command, "strerror")) {
+    return ei_x_encode_string(&puppet->result,
+                              holt_strerror((int)command->number));
+  }
+  if (is(command, "set_last_id")) {
+    puppet->client->last_id = (uint32_t)command->number;
+    return 0;
+  }
+  return run_entities(puppet, command);
+}
+
+static int
+run_async(struct puppet *puppet, const struct command *command)
+{
+  if (is(command, "call_async")) {
+    uint32_t call = 0;
+    const int rv =
+      holt_call_async(puppet->client, command->instance, command->a, command->b,
+                      (int)command->number, &call);
+    puppet->number = call;
+    return rv;
+  }
+  if (is(command, "cancel")) {
+    return holt_cancel(puppet->client, (uint32_t)command->number);
+  }
+  if (is(command, "many_calls") || is(command, "many_casts")) {
+    return repeat(puppet, command, is(command, "many_calls"));
+  }
+  return is(command, "stream") ? run_stream(puppet, command)
+                               : run_library(puppet, command);
+}
+
 static int
 run_names(struct puppet *puppet, const struct command *command)
 {
@@ -254,6 +386,12 @@ run_names(struct puppet *puppet, const struct command *command)
   if (is(command, "whereis")) {
     return holt_whereis(client, instance, command->a, &puppet->result);
   }
+  if (is(command, "lookup")) {
+    return look_up(puppet, command);
+  }
+  if (is(command, "set_value")) {
+    return holt_set_value(client, instance, command->a, command->b);
+  }
   if (is(command, "join")) {
     return holt_join(client, instance, command->a, command->b);
   }
@@ -261,7 +399,7 @@ run_names(struct puppet *puppet, const struct command *command)
     return holt_leave(client, instance, command->a);
   }
   if (!is(command, "publish")) {
-    return run_entities(puppet, command);
+    return run_async(puppet, command);
   }
   size_t count = 0;
   const int rv = holt_publish(client, instance, command->a, command->b, &count);
@@ -394,7 +532,11 @@ answer(const struct puppet *puppet, int code, bool received)
        ei_x_encode_string(&out, text) == 0 &&
        ei_x_encode_long(&out, message->type) == 0);
   put_term(&out, &message->term);
-  put_term(&out, &message->from);
+  if (message->type == HOLT_FAILED) {
+    must(ei_x_encode_long(&out, holt_last_code(puppet->client)) == 0);
+  } else {
+    put_term(&out, &message->from);
+  }
   must(ei_x_encode_ulong(&out, message->monitor) == 0 &&
        ei_x_encode_string(&out, message->instance != NULL ? message->instance
                                                           : "") == 0);

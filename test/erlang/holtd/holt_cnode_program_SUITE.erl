@@ -377,17 +377,16 @@ calls_through_the_relay(Config) ->
         ],
         ?assertMatch({timeout, _, _}, run(C, call, Names, counter, hold, 200)),
         ?assertMatch({ok, released, _}, run(C, call, Names, counter, release)),
-        {Other, OtherPid} = attach(path(Config)),
+        {Other, _} = attach(path(Config)),
         ?OK = run(Other, register, Names, program),
         ?OK = run(C, cast, Names, program, direct),
         ?assertEqual({cast, direct, none}, next(Other)),
         ?OK = run(Other, send, Names, counter, {send, Pid, last}),
         holt_ct_program:stop(Other),
         ?assertEqual({info, last, none}, next(C)),
-        [
-            holt_ct:await(Node, fun() -> not is_map_key(OtherPid, sys:get_state(holt_relay)) end)
-         || Node <- Nodes
-        ]
+        %% The other cases of the group have trips too, but none for ever.
+        Trips = lists:append([call(Node, holt_ct_program, trips, []) || Node <- Nodes]),
+        [holt_ct:await(node(Trip), fun() -> not is_process_alive(Trip) end) || Trip <- Trips]
     end).
 
 nodes_without_a_relay(Config) ->
@@ -399,7 +398,7 @@ nodes_without_a_relay(Config) ->
         [{ok, _} = call(Node, supervisor, restart_child, [holt_sup, holt_relay]) || Node <- Nodes],
         holt_ct:wait_until(fun() ->
             ?OK = run(C, call, Names, counter, {echo, 3}),
-            lists:any(fun(N) -> is_map_key(Pid, call(N, sys, get_state, [holt_relay])) end, Nodes)
+            lists:any(fun(N) -> call(N, holt_ct_program, trips, []) =/= [] end, Nodes)
         end)
     end).
 

@@ -56,6 +56,8 @@ an_old_daemon(Config) ->
         unwatch, standby
     ],
     [expect(unsupported, "needs holtd 0.6.0", run(C, F, ?E, 1, 0)) || F <- Functions],
+    Later = [call_async, cancel, lookup, set_value],
+    [expect(unsupported, "needs holtd 0.10.0", run(C, F, ?E, 1, 0)) || F <- Later],
     ?assertMatch({ok, 1, _}, run(C, call, ?E, still_attached, {add, n})),
     use_released_functions(C, id, Nodes),
     holt_daemon:stop(Daemon),

@@ -32,16 +32,16 @@ counts_exactly_through_a_deploy_and_kills(Config) ->
 counts_exactly_on_postgres(Config) ->
     with_postgres(Config, fun count_through_faults/1).
 
-%% Each program has its own count in an entity that it shares with another.  Half of them are pinned
-%% to a relay by an ordinary cast, and the others follow their entity.
+%% Each program has its own count in an entity that it shares with another.  Half of them have made
+%% an ordinary cast before.
 count_through_faults(#{nodes := Nodes, path := Path} = World) ->
     Counters = [
         begin
-            {C, Pid} = holt_ct_program:attach(Path),
+            {C, _} = holt_ct_program:attach(Path),
             [{ok, _, _} = run(C, cast, ?E, pin, {add, N}) || N > 4],
             Function = element(1 + N rem 2, {count_calls, count_casts}),
             post(C, Function, ?E, N div 2, {add, N}, ?WAIT_MS),
-            #{program => C, pid => Pid, id => N div 2, key => N}
+            #{program => C, id => N div 2, key => N}
         end
      || N <- lists:seq(1, 8)
     ],
@@ -55,11 +55,11 @@ count_through_faults(#{nodes := Nodes, path := Path} = World) ->
     Old = holt_ct:extended(Nodes, [hd(Nodes)]),
     Deployed = lists:foldl(fun(Node, Now) -> Replace(shutdown, Node, Now) end, Nodes, Old),
     %% The node of an entity is also the relay of the programs that follow it.
-    #{pid := Pid, id := Id} = hd(Counters),
+    #{id := Id} = hd(Counters),
     Kill = fun(_, [Any | _] = Now) ->
         wait_until(fun() -> is_pid(call(Any, holt_entity, whereis, [?E, Id])) end, ?WAIT_MS),
         Home = node(call(Any, holt_entity, whereis, [?E, Id])),
-        wait_until(fun() -> lists:member(Home, relays(Now, Pid)) end, ?WAIT_MS),
+        wait_until(fun() -> call(Home, holt_ct_program, trips, []) =/= [] end, ?WAIT_MS),
         Replace(kill, Home, Now)
     end,
     [Last | _] = lists:foldl(Kill, Deployed, holt_ct:extended([1, 2, 3], [1])),
@@ -204,9 +204,6 @@ await_ready(#{daemon := Daemon}, Nodes) ->
     [ok = call(Node, holt_entity, await_ready, [?E, Options]) || Node <- Nodes],
     Nodes.
 
-relays(Nodes, Program) ->
-    [Node || Node <- Nodes, is_map_key(Program, call(Node, sys, get_state, [holt_relay]))].
-
 count(Node, #{id := Id, key := Key}) ->
     Options = #{retry => true, timeout => ?WAIT_MS},
     maps:get(Key, call(Node, holt_entity, call, [?E, Id, get, Options]), 0).
@@ -226,25 +223,28 @@ await_progress([Node | _], Counters) ->
      || {#{program := C} = Counter, Before} <- [{Each, count(Node, Each)} || Each <- Counters]
     ].
 
-%% Has a new program add to an entity on another node than its relay, whose proxy is then suspended
-%% while the entity stores the change.
-hold_a_request(Function, Path, Nodes) ->
-    {C, Pid} = holt_ct_program:attach(Path),
-    {ok, _, _} = run(C, cast, ?E, pin, {add, n}),
-    [Relay] = relays(Nodes, Pid),
-    {Id, Entity} = entity_beside(Relay, {Function, 1}),
+%% Has a new program add to an entity whose node lacks a relay for the moment.  The process that
+%% makes the call on another node is then suspended while the entity stores the change.
+hold_a_request(Function, Path, [Any | _] = Nodes) ->
+    {C, _} = holt_ct_program:attach(Path),
+    {Id, Entity} = entity_beside(Any, {Function, 1}),
     Home = node(Entity),
+    ok = call(Home, supervisor, terminate_child, [holt_sup, holt_relay]),
     ok = call(Home, sys, suspend, [Entity]),
     post(C, Function, ?E, Id, {add, n}, ?WAIT_MS),
     holt_ct:await(Home, fun() ->
         lists:keymember('$gen_call', 1, element(2, process_info(Entity, messages)))
     end),
-    #{Pid := Proxy} = call(Relay, sys, get_state, [holt_relay]),
+    {ok, _} = call(Home, supervisor, restart_child, [holt_sup, holt_relay]),
+    [Caller] = lists:append([call(Node, holt_ct_program, callers, []) || Node <- Nodes]),
+    Relay = node(Caller),
     Suspender = call(Relay, holt_ct, start, []),
-    true = call(Relay, holt_ct, do, [Suspender, fun() -> erlang:suspend_process(Proxy) end]),
-    {monitors, [{process, Caller}]} = call(Relay, erlang, process_info, [Proxy, monitors]),
+    true = call(Relay, holt_ct, do, [Suspender, fun() -> erlang:suspend_process(Caller) end]),
     ok = call(Home, sys, resume, [Entity]),
-    holt_ct:await(Relay, fun() -> not is_process_alive(Caller) end),
+    holt_ct:await(Relay, fun() ->
+        {messages, Messages} = process_info(Caller, messages),
+        [Reply || {[alias | _], Reply} <- Messages] =/= []
+    end),
     #{program => C, relay => Relay, id => Id, home => Home, suspender => Suspender}.
 
 entity_beside(Relay, {Name, Number} = Id) ->

@@ -37,6 +37,12 @@ reaches_entities(Config) ->
         holt_ct:await(A, fun() -> holt_entity:call(?TYPE, new, get) =:= #{c => 2, plain => 1} end),
         ?assertMatch({not_found, _, _}, run(C, send, ?TYPE, passive, plain)),
 
+        %% It stays behind the casts.
+        Reset = fun(State) -> append(0, maps:remove(plain, State)) end,
+        [{ok, _, _} = run(C, cast, ?TYPE, new, Reset) || _ <- lists:seq(1, 20)],
+        {ok, _, _} = run(C, send, ?TYPE, new, plain),
+        ?assertMatch({ok, #{plain := 1}, _}, run(C, call, ?TYPE, new, get)),
+
         Refused = {shutdown, {init_stopped, no_such_account}},
         ?assertMatch({exited, _, Refused}, run(C, call, ?TYPE, refused, get)),
         [?assertMatch({exited, _, _}, run(C, F, ?TYPE, Self, get)) || F <- [call, cast]],
@@ -50,15 +56,15 @@ reaches_entities(Config) ->
         holt_ct:await(Home, fun() -> ets:match(holt_marks, Mark) =/= [] end),
         ok = call(Home, sys, resume, [Entity]),
         ?assertMatch({ok, State, _} when State =:= #{c => 50}, run(C, call, ?TYPE, {cart, 7}, get)),
-        casts_keep_their_order(Nodes, C, Self)
+        casts_keep_their_order(Nodes, C)
     end).
 
 %% The type stops on the node that relays the casts, which are slow and so have a queue there.
-casts_keep_their_order(Nodes, C, Self) ->
+casts_keep_their_order(Nodes, C) ->
     Cast = fun(N) -> {ok, _, _} = run(C, cast, ?TYPE, log, fun(Log) -> append(N, Log) end) end,
     Cast(0),
-    IsRelay = fun(Node) -> is_map_key(Self, call(Node, sys, get_state, [holt_relay])) end,
-    [Relay | _] = lists:filter(IsRelay, Nodes),
+    {ok, _, _} = run(C, call, ?TYPE, log, get),
+    Relay = node(call(hd(Nodes), holt_entity, whereis, [?TYPE, log])),
     lists:foreach(Cast, lists:seq(1, 50)),
     Stop = call(Relay, erlang, spawn, [gen_server, stop, ['holt.holt_ct_entity.entities']]),
     Last = cast_during(Stop, Cast, 51),

@@ -9,6 +9,7 @@
 
 -export([socket_path/0, start_daemon/4, start/1, start/2, attach/1, stop/1, kill/1]).
 -export([run/2, run/4, run/5, run/6, post/6, result/1, next/1, via/2, expect/3]).
+-export([trips/0, callers/0]).
 
 -type program() :: port().
 -type result() :: {ok, Term :: term(), Number :: integer()} | {atom(), string(), term()}.
@@ -100,6 +101,8 @@ result(Program) ->
                 {0, _, 6, Key, Winner, _, Name} -> {ok, {conflict, {Name, Key}, Winner}, 0};
                 {0, _, 11, Key, Self, _, Name} -> {ok, {promoted, {Name, Key}, Self}, 0};
                 {0, _, 12, Key, Holder, _, Name} -> {ok, {demoted, {Name, Key}, Holder}, 0};
+                {0, _, 13, Reply, _, N, _} -> {ok, {reply, N, Reply}, N};
+                {0, _, 14, Why, Code, N, _} -> {ok, {element(-Code, Errors), N, Why}, N};
                 {0, _, Type, Term, From, N, _} -> {ok, {element(Type, Types), Term, From}, N};
                 {Code, Text, _, Term, _, _, _} -> {element(-Code, Errors), Text, Term}
             end;
@@ -108,7 +111,8 @@ result(Program) ->
     after 60000 -> error(no_result)
     end.
 
-%% @doc Returns the program's next message as `{Type, Term, From}'.
+%% @doc Returns the program's next message as `{Type, Term, From}', or the end of a call as
+%% `{reply | Error, Number, Term}'.
 -spec next(program()) -> {atom(), term(), term()}.
 next(Program) ->
     {ok, Message, _} = run(Program, next),
@@ -123,3 +127,14 @@ via(Registry, Key) ->
 expect(Code, Regex, {Actual, Text, _} = Result) ->
     ?assertEqual(Code, Actual, Result),
     ?assertMatch({match, _}, re:run(Text, Regex), Result).
+
+%% @doc Returns the processes of the trips that go through this node.
+-spec trips() -> [pid()].
+trips() ->
+    {data, _Proxies, Trips, _Daemons} = sys:get_state(holt_relay),
+    maps:values(Trips).
+
+%% @doc Returns the processes with which those trips wait for a target or for a reply.
+-spec callers() -> [pid()].
+callers() ->
+    [Pid || Trip <- trips(), {monitors, All} <- [process_info(Trip, monitors)], {_, Pid} <- All].

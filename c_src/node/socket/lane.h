@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the order of a program's requests to one target, whichever way they go.
+ *
+ * A request is an errand in the lane of its target.  The first errand leaves as
+ * soon as it cannot overtake an earlier one, in one of three ways:
+ *
+ *     directly       by pid, to a program, or to a node without a relay
+ *     on a trip      through the relay of one node; see holt_relay_trip.erl
+ *     to a proxy     through a relay of release 0.9.0 or earlier
+ *
+ * A trip has many errands on their way.  The lane keeps each until the relay
+ * has taken it, and gets back those that the relay refuses.  The next errand
+ * joins the trip if it goes to the same relay, and otherwise waits until the
+ * trip has delivered everything.  So a lane depends on no node beyond that
+ * time, and then it is freed.
+ *
+ * An errand is owned once the program no longer waits for its outcome.  The
+ * daemon repeats an owned errand, also after the program's exit.  Any other is
+ * refused, and the library repeats it.
+ *
+ *     lanes.c        finding a lane, its bounds, and its end
+ *     dispatch.c     choosing the way of the first errand
+ *     trips.c        sending errands to a relay, and reading its reports
+ *     questions.c    whether a key that the daemon lacks is worth waiting for
+ */
+#ifndef HOLT_NODE_SOCKET_LANE_H
+#define HOLT_NODE_SOCKET_LANE_H
+
+#include "socket/relays.h"
+
+enum verdict {
+  VERDICT_OPEN,
+  VERDICT_EXPECTED,
+  VERDICT_NOT_READY,
+  VERDICT_NOT_FOUND,
+  VERDICT_BAD_ID
+};
+
+struct question {
+  struct catalog_entry entry; /* Until it is decided. */
+  enum verdict verdict;       /* The best so far. */
+  unsigned unanswered;
+  uint64_t due_ms;                  /* When that verdict counts. */
+  const struct dist_peer *answerer; /* Only for comparing. */
+};
+
+struct errand {
+  struct list link;           /* In lane->waiting or lane->sent. */
+  struct catalog_entry entry; /* Of a call that is waiting. */
+  struct lane *lane;
+  struct request request;    /* Its key is canonical. */
+  struct instance *instance; /* NULL: the key is a pid or {Name, Node}. */
+  bool is_owned;
+  bool is_unchecked; /* The instance was loading when it came. */
+  struct question question;
+  uint64_t number;      /* In its trip. */
+  uint64_t deadline_ms; /* 0 until a cast is first sent. */
+  size_t size;
+  uint8_t bytes[];
+};
+
+struct trip {
+  struct catalog_entry entry; /* Its key has the trip's number. */
+  struct list link;           /* In relay->trips. */
+  struct relay *relay;        /* NULL: the lane has no trip. */
+  uint64_t last;              /* The latest errand that has not been refused. */
+  bool is_refused;
+  bool is_hurried;
+};
+
+struct lane {
+  struct server *server;
+  struct program *program; /* NULL after its exit. */
+  uint32_t program_id;
+  struct list link;    /* In program->lanes. */
+  struct list stalled; /* In server->stalled, while it waits for time. */
+  struct list aliases; /* The keys and pids of its target. */
+  struct list waiting;
+  struct list sent;
+  struct trip trip;
+  bool is_paused; /* After a refusal, until the next round of retries. */
+  size_t bytes;
+};
+
+static inline struct errand *
+errand_at(struct list *link)
+{
+  return list_thing(link, struct errand, link);
+}
+
+/* Returns how the relay is to treat an errand; see holt_relay_target.erl. */
+const char *errand_form(const struct errand *errand);
+
+/* Puts an errand in front of another's link, or of the end of lane->waiting. */
+void errand_wait(struct errand *errand, struct list *before);
+
+void errand_free(struct errand *errand);
+
+/* Tells the program that the daemon is now responsible for its message. */
+void errand_own(struct errand *errand);
+
+/* Sends what can leave, and frees the lane if nothing is left. */
+void lane_advance(struct lane *lane);
+
+/* Has the lane advanced again shortly. */
+void lane_stall(struct lane *lane);
+
+/* Logs owned messages that will not be repeated. */
+void lane_log_loss(const struct lane *lane, size_t count, const char *why);
+
+/* Returns true if the errand has left the list of waiting ones. */
+bool dispatch(struct errand *errand);
+
+/* Sends the first errand, on a new trip if the lane has none.  Returns false if
+ * memory runs out. */
+bool trip_send(struct errand *errand, const struct choice *choice);
+
+/* Asks the relay to report as soon as it can. */
+void trip_hurry(struct lane *lane);
+
+/* Returns the verdict, and asks the relays if that is due. */
+enum verdict question_verdict(struct errand *errand);
+
+#endif /* HOLT_NODE_SOCKET_LANE_H */

@@ -1,0 +1,518 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Puts each request into the lane of its target; see lane.h. */
+#include <string.h>
+
+#include "base/log.h"
+#include "instance/view.h"
+#include "socket/lane.h"
+
+/* A request is refused while this much is kept for its target, for its program
+ * or for all programs. */
+#define LANE_BYTES_MAX MEBIBYTES(16)
+#define PROGRAM_BYTES_MAX MEBIBYTES(64)
+#define SERVER_BYTES_MAX MEBIBYTES(256)
+
+/* One timer retries the stalled lanes, at most this many in a round. */
+#define RETRY_MS 5u
+#define RETRY_LANES_MAX 256u
+
+struct alias {
+  struct catalog_entry entry;
+  struct list link; /* In lane->aliases. */
+  struct lane *lane;
+  uint8_t bytes[];
+};
+
+static void *
+lane_alloc(struct lane *lane, size_t size)
+{
+  void *const block = holt_mem_alloc(&lane->server->mem, size);
+  if (block != NULL) {
+    lane->bytes += size;
+    lane->server->lane_bytes += size;
+    if (lane->program != NULL) {
+      lane->program->lane_bytes += size;
+    }
+  }
+  return block;
+}
+
+static void
+lane_free_block(struct lane *lane, void *block, size_t size)
+{
+  lane->bytes -= size;
+  lane->server->lane_bytes -= size;
+  if (lane->program != NULL) {
+    lane->program->lane_bytes -= size;
+  }
+  holt_mem_free(&lane->server->mem, block, size);
+}
+
+/*--------------------------------------------------------------------
+ * Errands */
+
+static struct term_slice
+copy_slice(uint8_t **at, struct term_slice slice)
+{
+  const struct term_slice copy = term_slice(*at, slice.size);
+  if (slice.size > 0) {
+    memcpy(*at, slice.bytes, slice.size);
+  }
+  *at += slice.size;
+  return copy;
+}
+
+static struct catalog_key
+waiting_key(uint32_t program, uint32_t id)
+{
+  return (struct catalog_key){ .kind = CATALOG_WAITING,
+                               .program = program,
+                               .number = id };
+}
+
+/* Returns NULL if memory runs out. */
+static struct errand *
+errand_new(struct lane *lane, const struct request *request,
+           struct instance *instance)
+{
+  const size_t size = sizeof(struct errand) + request->instance.size +
+                      request->key.size + request->value.size;
+  struct errand *const errand = lane_alloc(lane, size);
+  if (errand == NULL) {
+    return NULL;
+  }
+  *errand = (struct errand){
+    .lane = lane,
+    .request = *request,
+    .instance = instance,
+    .is_owned = request->is_async || request->id == 0,
+    .is_unchecked = instance != NULL && instance_is_loading(instance),
+    .size = size,
+  };
+  uint8_t *at = errand->bytes;
+  errand->request.instance = copy_slice(&at, request->instance);
+  errand->request.key = copy_slice(&at, request->key);
+  errand->request.value = copy_slice(&at, request->value);
+  if (request->op != SOCKET_SEND) {
+    errand->deadline_ms =
+      uv_now(lane->server->config.loop) + request->timeout_ms;
+  }
+  list_init(&errand->link);
+  list_init(&errand->entry.link);
+  list_init(&errand->question.entry.link);
+  return errand;
+}
+
+const char *
+errand_form(const struct errand *errand)
+{
+  struct holt_etf_reader message = term_reader(errand->request.value);
+  if (errand->request.op != SOCKET_SEND) {
+    return errand->request.is_async ? "async" : "call";
+  }
+  return term_read_tuple(&message, 2) &&
+             term_read_atom_is(&message, "$gen_cast")
+           ? "cast"
+           : "send";
+}
+
+void
+errand_wait(struct errand *errand, struct list *before)
+{
+  struct lane *const lane = errand->lane;
+  list_remove(&errand->link);
+  list_add(before, &errand->link);
+  if (errand->request.op != SOCKET_SEND) {
+    catalog_add(&lane->server->catalog, &errand->entry,
+                waiting_key(lane->program_id, errand->request.id));
+  }
+}
+
+void
+errand_free(struct errand *errand)
+{
+  list_remove(&errand->link);
+  list_remove(&errand->entry.link);
+  list_remove(&errand->question.entry.link);
+  lane_free_block(errand->lane, errand, errand->size);
+}
+
+void
+errand_own(struct errand *errand)
+{
+  if (!errand->is_owned) {
+    program_ok(errand->lane->program, errand->request.id);
+    errand->is_owned = true;
+    errand->request.id = 0;
+  }
+}
+
+/*--------------------------------------------------------------------
+ * Finding a lane */
+
+/* instance is NULL for a pid. */
+static struct catalog_key
+lane_key(const struct program *program, const struct instance *instance,
+         struct term_slice bytes)
+{
+  return (struct catalog_key){ .kind = CATALOG_LANE,
+                               .program = program->id,
+                               .number = (uintptr_t)instance,
+                               .bytes = bytes };
+}
+
+/* Accepts a key without bytes. */
+static struct lane *
+lane_find(struct server *server, struct catalog_key key)
+{
+  struct catalog_entry *const entry =
+    key.bytes.size > 0 ? catalog_find(&server->catalog, key) : NULL;
+  return entry != NULL ? list_thing(entry, struct alias, entry)->lane : NULL;
+}
+
+/* Returns false if memory runs out. */
+static bool
+add_alias(struct lane *lane, struct catalog_key key)
+{
+  if (key.bytes.size == 0 || lane_find(lane->server, key) != NULL) {
+    return true;
+  }
+  struct alias *const alias = lane_alloc(lane, sizeof *alias + key.bytes.size);
+  if (alias == NULL) {
+    return false;
+  }
+  alias->lane = lane;
+  key.bytes.bytes = memcpy(alias->bytes, key.bytes.bytes, key.bytes.size);
+  catalog_add(&lane->server->catalog, &alias->entry, key);
+  list_add(&lane->aliases, &alias->link);
+  return true;
+}
+
+struct name_search {
+  const struct program *program;
+  const struct instance *instance;
+  struct lane *lane;
+};
+
+static bool
+match_name(void *user, const struct holt_view *view)
+{
+  struct name_search *const search = user;
+  search->lane = lane_find(search->program->server,
+                           lane_key(search->program, search->instance,
+                                    term_slice(view->key, view->key_size)));
+  return search->lane == NULL;
+}
+
+/* A process may have taken its name after the latest request by that name. */
+static struct lane *
+lane_by_names(const struct program *program, const struct term_pid *pid)
+{
+  const struct server_config *const config = &program->server->config;
+  const struct holt_process process = { .node = pid->node.bytes,
+                                        .node_size = (uint16_t)pid->node.size,
+                                        .creation = pid->creation,
+                                        .id = pid->id,
+                                        .serial = pid->serial };
+  struct name_search search = { .program = program };
+  for (size_t i = 0; i < config->instances_count && search.lane == NULL; i++) {
+    struct holt_replica *const replica = instance_replica(config->instances[i]);
+    struct holt_tour *tour = NULL;
+    search.instance = config->instances[i];
+    if (instance_is_unique(search.instance) &&
+        holt_tour_start(replica, &process, &tour) == 0) {
+      /* One piece bounds the work for a process with many names. */
+      (void)holt_tour_next(replica, tour, 64, match_name, &search);
+      holt_tour_stop(replica, tour);
+    }
+  }
+  return search.lane;
+}
+
+/* What a request says about its target. */
+struct target {
+  struct instance *instance;
+  struct catalog_key by_key; /* Or by {Name, Node}. */
+  struct catalog_key by_pid;
+  struct term_pid pid; /* If by_pid has bytes. */
+};
+
+static struct lane *
+lane_of(const struct program *program, const struct target *target)
+{
+  if (list_is_empty(&program->lanes)) {
+    return NULL;
+  }
+  struct lane *lane = lane_find(program->server, target->by_key);
+  if (lane == NULL) {
+    lane = lane_find(program->server, target->by_pid);
+  }
+  return lane == NULL && target->by_pid.bytes.size > 0
+           ? lane_by_names(program, &target->pid)
+           : lane;
+}
+
+/*--------------------------------------------------------------------
+ * The life of a lane */
+
+/* Returns NULL if memory runs out. */
+static struct lane *
+lane_new(struct program *program)
+{
+  struct lane *const lane =
+    holt_mem_zalloc(&program->server->mem, sizeof *lane);
+  if (lane != NULL) {
+    lane->server = program->server;
+    lane->program = program;
+    lane->program_id = program->id;
+    list_add(&program->lanes, &lane->link);
+    list_init(&lane->stalled);
+    list_init(&lane->aliases);
+    list_init(&lane->waiting);
+    list_init(&lane->sent);
+  }
+  return lane;
+}
+
+static void
+lane_free(struct lane *lane)
+{
+  list_each(link, &lane->aliases)
+  {
+    struct alias *const alias = list_thing(link, struct alias, link);
+    list_remove(&alias->entry.link);
+    lane_free_block(lane, alias, sizeof *alias + alias->entry.key.bytes.size);
+  }
+  list_remove(&lane->link);
+  list_remove(&lane->stalled);
+  holt_mem_free(&lane->server->mem, lane, sizeof *lane);
+}
+
+static void
+abandon_waiting(struct lane *lane)
+{
+  size_t count = 0;
+  list_each(link, &lane->waiting)
+  {
+    count += errand_at(link)->request.id == 0 ? 1 : 0;
+    errand_free(errand_at(link));
+  }
+  lane_log_loss(lane, count, "the daemon is stopping");
+}
+
+void
+lane_advance(struct lane *lane)
+{
+  if (lane->server->stopped) {
+    abandon_waiting(lane);
+  }
+  while (!lane->is_paused && !list_is_empty(&lane->waiting) &&
+         dispatch(errand_at(lane->waiting.next))) {
+  }
+  if (list_is_empty(&lane->waiting) && lane->trip.relay == NULL) {
+    lane_free(lane);
+  }
+}
+
+static void
+on_retry(uv_timer_t *timer)
+{
+  struct server *const server = timer->data;
+  struct list due;
+  list_init(&due);
+  for (size_t i = 0; i < RETRY_LANES_MAX && !list_is_empty(&server->stalled);
+       i++) {
+    struct list *const link = server->stalled.next;
+    list_remove(link);
+    list_add(&due, link);
+  }
+  while (!list_is_empty(&due)) {
+    struct lane *const lane = list_thing(due.next, struct lane, stalled);
+    list_remove(&lane->stalled);
+    lane->is_paused = false;
+    lane_advance(lane);
+  }
+  if (list_is_empty(&server->stalled)) {
+    (void)uv_timer_stop(timer);
+  }
+}
+
+void
+lane_stall(struct lane *lane)
+{
+  struct server *const server = lane->server;
+  if (list_is_empty(&lane->stalled)) {
+    list_add(&server->stalled, &lane->stalled);
+  }
+  if (!uv_is_active((uv_handle_t *)&server->retry_timer)) {
+    (void)uv_timer_start(&server->retry_timer, on_retry, RETRY_MS, RETRY_MS);
+  }
+}
+
+void
+lane_log_loss(const struct lane *lane, size_t count, const char *why)
+{
+  if (count > 0) {
+    log_warning("%zu messages of C program <%u.0> may have been lost: %s",
+                count, lane->program_id, why);
+  }
+}
+
+/*--------------------------------------------------------------------
+ * Requests */
+
+/* An async call is limited only with its program, because the library cannot
+ * repeat it. */
+static bool
+admit(struct program *program, const struct request *request,
+      const struct lane *lane)
+{
+  const bool is_full =
+    lane != NULL && lane->bytes > LANE_BYTES_MAX && !request->is_async;
+  if (!is_full && program->lane_bytes <= PROGRAM_BYTES_MAX &&
+      program->server->lane_bytes <= SERVER_BYTES_MAX) {
+    return true;
+  }
+  if (request->id == 0) {
+    program_drop(program, "it is flooding a destination that is not reading");
+  } else {
+    program_refuse(program, request->id, SOCKET_BUSY,
+                   "too many requests are waiting: over %s",
+                   is_full ? "16 MiB for this target"
+                           : "64 MiB of this program, or 256 MiB of all");
+  }
+  return false;
+}
+
+static void
+enqueue(struct program *program, const struct request *request,
+        const struct target *target)
+{
+  struct lane *lane = lane_of(program, target);
+  const bool is_behind = lane != NULL;
+  if (!is_behind && target->instance == NULL && !request->is_async) {
+    route_directly(program, request);
+    return;
+  }
+  if (!admit(program, request, lane)) {
+    return;
+  }
+  lane = is_behind ? lane : lane_new(program);
+  struct errand *const errand = lane != NULL &&
+                                    add_alias(lane, target->by_key) &&
+                                    add_alias(lane, target->by_pid)
+                                  ? errand_new(lane, request, target->instance)
+                                  : NULL;
+  if (errand == NULL) {
+    program_refuse(program, request->id, SOCKET_NO_MEMORY,
+                   "the daemon is out of memory");
+  } else {
+    errand_wait(errand, &lane->waiting);
+    if (is_behind && request->op == SOCKET_SEND &&
+        target->by_pid.bytes.size > 0) {
+      errand_own(errand);
+    }
+  }
+  if (lane != NULL) {
+    lane_advance(lane);
+  }
+}
+
+/* A pid has several encodings, so the lane is found by one of them. */
+static void
+submit(struct program *program, const struct request *request,
+       struct instance *instance)
+{
+  struct target target = { .instance = instance };
+  struct holt_view view;
+  struct term_writer pid;
+  term_writer_init(&pid, &program->server->mem, 0);
+  if (instance == NULL && term_is_pid(request->key, &target.pid)) {
+    term_put_pid(&pid, &target.pid);
+  } else {
+    target.by_key = lane_key(program, instance, request->key);
+  }
+  if (instance != NULL && instance_is_unique(instance) &&
+      holt_replica_find(instance_replica(instance), request->key.bytes,
+                        request->key.size, &view)) {
+    target.pid = view_pid(&view);
+    term_put_pid(&pid, &target.pid);
+  }
+  target.by_pid = lane_key(program, NULL, term_writer_slice(&pid));
+  if (pid.error == 0) {
+    enqueue(program, request, &target);
+  } else {
+    program_refuse(program, request->id, SOCKET_NO_MEMORY,
+                   "the daemon is out of memory");
+  }
+  term_writer_deinit(&pid);
+}
+
+void
+lanes_request(struct program *program, const struct request *request)
+{
+  if (request->instance.size == 0 && request->op != SOCKET_ENTITY) {
+    submit(program, request, NULL);
+    return;
+  }
+  struct holt_key key;
+  struct instance *const instance = names_open(program, request, &key);
+  if (instance != NULL) {
+    struct request canonical = *request;
+    canonical.key = term_slice(holt_key_bytes(&key), holt_key_size(&key));
+    submit(program, &canonical, instance);
+    holt_key_deinit(&key);
+  }
+}
+
+void
+lanes_cancel(struct program *program, uint32_t id)
+{
+  struct catalog_entry *const entry =
+    catalog_find(&program->server->catalog, waiting_key(program->id, id));
+  if (entry != NULL) {
+    struct errand *const errand = list_thing(entry, struct errand, entry);
+    struct lane *const lane = errand->lane;
+    errand_free(errand);
+    lane_advance(lane);
+  }
+}
+
+void
+lanes_release(struct program *program)
+{
+  list_each(at, &program->lanes)
+  {
+    struct lane *const lane = list_thing(at, struct lane, link);
+    list_each(link, &lane->waiting)
+    {
+      if (errand_at(link)->request.id != 0) {
+        errand_free(errand_at(link));
+      }
+    }
+    lane->program = NULL;
+    list_remove(&lane->link);
+    list_add(&program->server->orphans, &lane->link);
+    lane_advance(lane);
+  }
+}
+
+void
+lanes_stop(struct server *server)
+{
+  list_each(link, &server->programs)
+  {
+    lanes_release(list_thing(link, struct program, link));
+  }
+  list_each(link, &server->orphans)
+  {
+    lane_advance(list_thing(link, struct lane, link));
+  }
+  uv_close((uv_handle_t *)&server->retry_timer, NULL);
+}
+
+bool
+server_has_delivered(const struct server *server)
+{
+  return server == NULL || server->lane_bytes == 0;
+}

@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Asks whether a key that the daemon lacks belongs to a process that is moving
+ * or restarting, an entity or a singleton.
+ *
+ * Such a key has no node of its own.  So all relays are asked, and a frozen one
+ * delays nothing.  The first that expects a process gets the request. */
+#include "socket/lane.h"
+
+/* A node without the child's supervisor does not know the key, so the first
+ * denial leaves the others this time to answer. */
+#define DENIAL_MS 20u
+
+/* A question is asked again after this time without a useful answer. */
+#define REPEAT_MS 1000u
+
+static struct catalog_key
+question_key(uint64_t number)
+{
+  return (struct catalog_key){ .kind = CATALOG_QUESTION, .number = number };
+}
+
+/* {expects, Daemon, Question, Form, Instance, Key} */
+static void
+ask_relay(void *user, struct relay *relay, struct term_slice instance)
+{
+  struct errand *const errand = user;
+  struct server *const server = errand->lane->server;
+  struct term_writer message;
+  if (relay->state != RELAY_PRESENT || !relay->serves_trips ||
+      dist_peer_queued(relay->peer) > CONGESTED_BYTES) {
+    return;
+  }
+  term_writer_init(&message, &server->mem, 0);
+  term_put_tuple(&message, 6);
+  term_put_atom(&message, "expects");
+  dist_pid_encode(&message, server->config.dist, SERVER_PUBLISHER, 0);
+  term_put_uint(&message, errand->question.entry.key.number);
+  term_put_atom(&message, errand_form(errand));
+  term_put_atom_bytes(&message, instance.bytes, instance.size);
+  term_put_slice(&message, errand->request.key);
+  errand->question.unanswered += relays_post(server, relay, &message) ? 1 : 0;
+  term_writer_deinit(&message);
+}
+
+enum verdict
+question_verdict(struct errand *errand)
+{
+  struct server *const server = errand->lane->server;
+  struct question *const question = &errand->question;
+  const uint64_t now_ms = uv_now(server->config.loop);
+  if (question->verdict == VERDICT_EXPECTED) {
+    return VERDICT_EXPECTED;
+  }
+  if (list_is_empty(&question->entry.link)) {
+    *question = (struct question){ .due_ms = now_ms + REPEAT_MS };
+    catalog_add(&server->catalog, &question->entry,
+                question_key(++server->last_question));
+    relays_each(server, errand->instance, ask_relay, errand);
+  }
+  if (question->unanswered > 0 && now_ms < question->due_ms) {
+    return VERDICT_OPEN;
+  }
+  list_remove(&question->entry.link);
+  if (question->verdict > VERDICT_NOT_READY) {
+    return question->verdict;
+  }
+  return VERDICT_NOT_READY;
+}
+
+static enum verdict
+read_verdict(struct holt_etf_reader *reader)
+{
+  if (term_read_atom_is(reader, "ok")) {
+    return VERDICT_EXPECTED;
+  }
+  if (term_read_atom_is(reader, "not_found")) {
+    return VERDICT_NOT_FOUND;
+  }
+  return term_read_atom_is(reader, "bad_id") ? VERDICT_BAD_ID
+                                             : VERDICT_NOT_READY;
+}
+
+bool
+questions_take_answer(struct server *server, const struct dist_message *message)
+{
+  struct holt_etf_reader reader = term_reader(message->payload);
+  uint64_t number = 0;
+  if (!term_read_tuple(&reader, 3) ||
+      !term_read_atom_is(&reader, "holt_expects") ||
+      !term_read_uint(&reader, &number)) {
+    return false;
+  }
+  relays_note_heard(server, message->peer);
+  struct catalog_entry *const entry =
+    catalog_find(&server->catalog, question_key(number));
+  if (entry == NULL) {
+    return true;
+  }
+  struct errand *const errand =
+    list_thing(entry, struct errand, question.entry);
+  struct question *const question = &errand->question;
+  const enum verdict verdict = read_verdict(&reader);
+  question->unanswered -= question->unanswered > 0 ? 1 : 0;
+  if (verdict == VERDICT_EXPECTED) {
+    question->verdict = verdict;
+    question->answerer = message->peer;
+    list_remove(&entry->link);
+  } else if (verdict > VERDICT_NOT_READY && question->verdict == VERDICT_OPEN) {
+    question->verdict = verdict;
+    question->due_ms = uv_now(server->config.loop) + DENIAL_MS;
+  }
+  lane_advance(errand->lane);
+  return true;
+}

@@ -1,0 +1,380 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc The requests of C programs by registry key: their order, their waiting, and async calls.
+-module(holt_cnode_requests_SUITE).
+
+-include_lib("stdlib/include/assert.hrl").
+
+-compile([export_all, nowarn_export_all]).
+
+-import(holt_test, [call/4]).
+-import(holt_ct_program, [run/2, run/4, run/5, run/6, post/6, result/1, next/1, expect/3]).
+-import(holt_ct_session, [start/3, log/2]).
+
+-define(OK, {ok, _, _}).
+-define(R, sessions).
+-define(MIB, (1 bsl 20)).
+-define(WAIT_MS, 50000).
+
+all() -> [in_a_cluster | holt_ct:extended([at_the_limits, beside_a_silent_node])].
+
+init_per_suite(Config) -> holt_ct_daemon:init_suite(holt_ct_daemon:init_case(?R, Config)).
+end_per_suite(_Config) -> ok.
+
+%% The steps share their nodes, and each has a new program.  The first one has the daemon's first.
+in_a_cluster(Config) ->
+    play(Config, [
+        fun monitors_leave_the_replicas_alone/2,
+        fun ids_pass_their_boundaries/2,
+        fun values_and_texts/2,
+        fun async_calls_end_once/2,
+        fun no_way_overtakes_a_cast/2,
+        fun only_a_blocking_call_fails_in_backoff/2,
+        fun a_blocking_call_waits_for_one_start/2,
+        fun a_cast_reaches_a_child_that_waits_to_reply/2,
+        fun the_guide_has_an_event_loop/2,
+        fun a_frozen_node_delays_no_other/2,
+        fun a_key_without_a_holder_needs_no_frozen_node/2,
+        fun refused_casts_outlast_their_program/2,
+        fun a_lost_daemon_ends_all_calls/2
+    ]).
+
+at_the_limits(Config) ->
+    play(Config, [
+        fun open_calls_have_a_bound/2,
+        fun waiting_casts_have_a_bound/2,
+        fun unread_replies_have_a_bound/2
+    ]).
+
+beside_a_silent_node(Config) ->
+    play(Config, [fun a_silent_node_ends_async_calls/2]).
+
+play(Config, Steps) ->
+    #{path := Path} = World = holt_ct_session:start_cluster(2, #{}, Config),
+    Step = fun(Fun) ->
+        ct:log("~p", [Fun]),
+        {C, _} = holt_ct_program:attach(Path),
+        Fun(World#{config => Config}, C),
+        holt_ct_program:stop(C)
+    end,
+    lists:foreach(Step, Steps),
+    holt_ct_session:stop_cluster(World).
+
+%% The program's first requests have the same numbers as the daemon's own monitors.
+monitors_leave_the_replicas_alone(#{nodes := Nodes, daemon := Daemon}, C) ->
+    [
+        begin
+            ?OK = run(C, set_last_id, null, null, null, Id - 1),
+            {ok, _, Id} = run(C, monitor, null, {nobody, Node}),
+            ?assertEqual({ok, {down, noproc, nobody}, Id}, run(C, next))
+        end
+     || Id <- lists:seq(1, 8), Node <- Nodes
+    ],
+    IsLoss = fun(Line) -> re:run(Line, " left| lost its replica") =/= nomatch end,
+    _ = holt_ct_daemon:members(Nodes, ?R, [Daemon]),
+    ?assertEqual([], lists:filter(IsLoss, holt_test_daemon:lines(Daemon))).
+
+%% The first word of a reference holds 18 bits.  The ids begin again after 32, but not with one that
+%% is in use.
+ids_pass_their_boundaries(#{nodes := [A | _]} = World, C) ->
+    Pid = start(World, A, ids),
+    ?OK = run(C, set_last_id, null, null, null, 0),
+    {ok, _, 1} = run(C, call_async, ?R, ids, hold),
+    [
+        begin
+            ?OK = run(C, set_last_id, null, null, null, Id - 1),
+            {ok, _, Id} = run(C, call_async, Instance, To, Id),
+            ?assertEqual({reply, Id, Id}, next(C)),
+            ?OK = run(C, set_last_id, null, null, null, Id - 1),
+            ?assertMatch({ok, Id, _}, run(C, call, Instance, To, Id))
+        end
+     || Id <- [(1 bsl 18) - 1, 1 bsl 18, 1 bsl 31, (1 bsl 32) - 1],
+        {Instance, To} <- [{?R, ids}, {null, Pid}]
+    ],
+    ?assertMatch({ok, _, 2}, run(C, monitor, ?R, ids)),
+    ?OK = run(C, cast, ?R, ids, release),
+    ?assertEqual({reply, 1, released}, next(C)).
+
+values_and_texts(#{nodes := [A | _]} = World, C) ->
+    Pid = start(World, A, other),
+    ?OK = run(C, register, ?R, own, 1),
+    {ok, {Self, 1}, _} = run(C, lookup, ?R, own),
+    ?OK = run(C, watch_name, ?R, own),
+    {holder, 1, Self} = next(C),
+    ?OK = run(C, set_value, ?R, own, #{load => 2}),
+    ?assertEqual({holder, #{load => 2}, Self}, next(C)),
+    holt_ct:await(A, fun() -> holt_registry:lookup(?R, own) =:= [{Self, #{load => 2}}] end),
+    ?OK = run(C, set_value, ?R, own, null),
+    ?assertMatch({ok, {Self, undefined}, _}, run(C, lookup, ?R, own)),
+    ?assertMatch({ok, {Pid, undefined}, _}, run(C, lookup, ?R, other)),
+    expect(not_found, "no process", run(C, lookup, ?R, nobody)),
+    [expect(not_found, "does not hold", run(C, set_value, ?R, Key, 1)) || Key <- [other, nobody]],
+    expect(badarg, "value_bytes_max", run(C, set_value, ?R, own, <<0:9000000>>)),
+
+    {ok, Version} = call(A, application, get_key, [holt, vsn]),
+    ?assertMatch({ok, Version, _}, run(C, version)),
+    Text = fun(Code) -> element(2, run(C, strerror, null, null, null, Code)) end,
+    ?assertEqual(16, length(lists:usort(lists:map(Text, lists:seq(-15, 0))))),
+    [?assertEqual("unknown error code", Text(Code)) || Code <- [1, -15, -(1 bsl 31)]].
+
+async_calls_end_once(#{nodes := [A | _]} = World, C) ->
+    [_, Quick, _] = [start(World, A, Key) || Key <- [slow, quick, broken]],
+    {ok, _, Held} = run(C, call_async, ?R, slow, hold, -1),
+    {ok, _, Cancelled} = run(C, call_async, ?R, slow, hold, -1),
+    {ok, _, Late} = run(C, call_async, ?R, slow, hold, 50),
+    ?assertEqual({timeout, Late, none}, next(C)),
+
+    %% The open calls delay no other, also of a server that calls the program back.
+    {ok, _, Back} = run(C, call_async, ?R, quick, call_back),
+    {call, ping, _} = next(C),
+    ?OK = run(C, reply, null, null, pong),
+    ?assertEqual({reply, Back, pong}, next(C)),
+    [
+        begin
+            {ok, _, Call} = run(C, call_async, Instance, To, Request),
+            ?assertEqual({Code, Call, Term}, next(C))
+        end
+     || {Instance, To, Request, Code, Term} <- [
+            {?R, slow, 1, reply, 1},
+            {?R, slow, by_hand, reply, done},
+            {null, Quick, 2, reply, 2},
+            {?R, broken, {stop, {shutdown, 7}}, exited, {shutdown, 7}},
+            {?R, nobody, 1, not_found, none},
+            {other, key, 1, no_instance, none},
+            {null, {nobody, A}, 1, exited, noproc},
+            {null, {nobody, no@where}, 1, no_connection, none},
+            {?R, slow, {raw, <<116, 2:32, 97, 1, 106, 98, 1:32, 106>>}, badarg, none}
+        ]
+    ],
+    expect(badarg, "request is NULL", run(C, call_async, ?R, slow, null)),
+    expect(badarg, "use holt_cancel", run(C, demonitor, null, null, null, Held)),
+
+    %% The second reply has arrived by the time of its cancel.
+    {ok, _, Answered} = run(C, call_async, ?R, quick, 3),
+    ?assertMatch({ok, [2, 3], _}, run(C, call, ?R, quick, log)),
+    [?OK = run(C, cancel, null, null, null, Call) || Call <- [Cancelled, Answered, Late]],
+    ?OK = run(C, cast, ?R, slow, release),
+    ?assertEqual({reply, Held, released}, next(C)),
+    ?OK = run(C, call, ?R, slow, log),
+    ?assertMatch({timeout, _, _}, run(C, next, null, null, null, 0)).
+
+%% The casts return although their relay reads nothing, and hold up every way to their process.
+no_way_overtakes_a_cast(#{nodes := [A | _]} = World, C) ->
+    [Pid, _] = [start(World, A, Key) || Key <- [first, unrelated]],
+    {ok, yes, _} = run(C, call, ?R, first, {register, second}),
+    holt_ct:wait_until(fun() -> element(1, run(C, whereis, ?R, second)) =:= ok end),
+    ok = call(A, sys, suspend, [holt_relay]),
+    Ways = [{cast, ?R, first}, {send, null, Pid}, {cast, ?R, second}, {call_async, null, Pid}],
+    [?OK = run(C, F, Instance, To, N) || {N, {F, Instance, To}} <- lists:enumerate(Ways ++ Ways)],
+    {ok, Unrelated, _} = run(C, whereis, ?R, unrelated),
+    ?assertMatch({ok, [], _}, run(C, call, null, Unrelated, log)),
+    ?assertEqual([], log(A, first)),
+    ok = call(A, sys, resume, [holt_relay]),
+    ?assertMatch({ok, [1, 2, 3, 4, 5, 6, 7, 8], _}, run(C, call, null, Pid, log)).
+
+only_a_blocking_call_fails_in_backoff(#{nodes := [A | _] = Nodes} = World, C) ->
+    take_down(World, A, fragile),
+    expect(not_found, "no process", run(C, call, ?R, fragile, 0)),
+    ?OK = run(C, cast, ?R, fragile, 1),
+    {ok, _, Call} = run(C, call_async, ?R, fragile, 2, ?WAIT_MS),
+    ?OK = run(C, send, ?R, fragile, 3),
+    expect(not_found, "no process", run(C, call, ?R, fragile, 0)),
+    [expect(not_found, "no process", run(C, F, ?R, nobody, 0)) || F <- [call, cast, send]],
+    bring_up(Nodes, fragile),
+    ?assertEqual({reply, Call, 2}, next(C)),
+    ?assertMatch({ok, [1, 2, 3], _}, run(C, call, ?R, fragile, log)).
+
+%% The child has its name during the start.
+a_blocking_call_waits_for_one_start(#{nodes := [A | _] = Nodes} = World, C) ->
+    take_down(World, A, slow_start),
+    AwaitStart = fun() ->
+        holt_ct_session:fail_starts(Nodes, slow_start, ask),
+        holt_ct:wait_until(fun() ->
+            {Code, Pid, _} = run(C, whereis, ?R, slow_start),
+            Code =:= ok andalso holt_ct_session:is_asking(Pid)
+        end)
+    end,
+    Call = fun(Casts, DoFail) ->
+        AwaitStart(),
+        holt_ct:await_equal(Casts, fun() -> length(callers(Nodes)) end),
+        post(C, call, ?R, slow_start, log, ?WAIT_MS),
+        holt_ct:await_equal(Casts + 1, fun() -> length(callers(Nodes)) end),
+        holt_ct_session:fail_starts(Nodes, slow_start, DoFail),
+        result(C)
+    end,
+    expect(not_found, "no process", Call(0, true)),
+    AwaitStart(),
+    ?OK = run(C, cast, ?R, slow_start, 1),
+    expect(not_found, "no process", Call(1, true)),
+    ?assertMatch({ok, [1], _}, Call(1, false)).
+
+a_cast_reaches_a_child_that_waits_to_reply(#{nodes := [A, B]} = World, C) ->
+    Pid = start(World, A, player),
+    {ok, _, Held} = run(C, call_async, ?R, player, hold, -1),
+    ?OK = run(C, call, ?R, player, log),
+    _ = call(A, erlang, spawn, [holt_supervisor, move, [workers, player, B]]),
+    holt_ct:await(A, fun() -> holt_gate:is_closed(Pid) end),
+    ?OK = run(C, cast, ?R, player, release),
+    ?assertEqual({reply, Held, released}, next(C)).
+
+a_frozen_node_delays_no_other(#{nodes := [A, B]} = World, C) ->
+    [start(World, Node, Node) || Node <- [A, B]],
+    [holt_ct_session:start_named(World, Node, Node) || Node <- [A, B]],
+    Each = fun(Fun) -> lists:foreach(Fun, [named, ?R]) end,
+    Each(fun(Instance) ->
+        ?OK = run(C, cast, Instance, B, 1),
+        ?assertMatch({ok, [1], _}, run(C, call, Instance, B, log))
+    end),
+    ok = holt_test:freeze(B),
+    Each(fun(Instance) ->
+        ?OK = run(C, cast, Instance, A, 1),
+        ?assertMatch({ok, [1], _}, run(C, call, Instance, A, log)),
+        ?OK = run(C, cast, Instance, B, 2),
+        expect(not_found, "no process", run(C, cast, Instance, nobody, 1))
+    end),
+    ok = holt_test:thaw(B),
+    Each(fun(Instance) -> ?assertMatch({ok, [1, 2], _}, run(C, call, Instance, B, log)) end).
+
+%% Either node may be the daemon's first choice.  It trusts one that it has heard within 100 ms.
+a_key_without_a_holder_needs_no_frozen_node(#{nodes := Nodes, daemon := Daemon}, C) ->
+    Play = fun(Node) ->
+        ok = holt_test:freeze(Node),
+        timer:sleep(200),
+        [expect(not_found, "no process", run(C, call, I, nobody, 1)) || I <- [named, ?R]],
+        ok = holt_test:thaw(Node),
+        holt_ct_daemon:members(Nodes, named, [Daemon])
+    end,
+    lists:foreach(Play, Nodes).
+
+refused_casts_outlast_their_program(#{nodes := [A | _] = Nodes} = World, C) ->
+    take_down(World, A, patient),
+    [?OK = run(C, cast, ?R, patient, N) || N <- lists:seq(1, 50)],
+    ?OK = run(C, close),
+    Relay = await_relay(Nodes),
+    ok = call(Relay, supervisor, terminate_child, [holt_sup, holt_relay]),
+    bring_up(Nodes, patient),
+    holt_ct:await_equal(lists:seq(1, 50), fun() -> log(A, patient) end),
+    {ok, _} = call(Relay, supervisor, restart_child, [holt_sup, holt_relay]).
+
+%% The new daemon knows no node yet, so the first call waits for its instance.
+a_lost_daemon_ends_all_calls(#{nodes := [A | _], config := Config} = World, _) ->
+    _ = start(World, A, last),
+    Path = holt_ct_program:socket_path(),
+    Daemon = holt_ct_program:start_daemon(Config, Path, [], ["--no-vote"]),
+    {C, _} = holt_ct_program:attach(Path),
+    [{ok, _, First} | Held] = [run(C, call_async, ?R, last, R, -1) || R <- [1, hold, hold]],
+    true = call(A, net_kernel, connect_node, [holt_test_daemon:node_of(Daemon)]),
+    ?assertEqual({reply, First, 1}, next(C)),
+    holt_test_daemon:kill(Daemon),
+    Ends = lists:sort([next(C), next(C)]),
+    ?assertEqual([{disconnected, Call, none} || {ok, _, Call} <- Held], Ends),
+    expect(disconnected, "closed", run(C, next)),
+    expect(disconnected, "closed", run(C, call_async, ?R, last, 1)),
+    holt_ct:await(A, fun() -> holt_ct_program:trips() =:= [] end),
+    holt_ct_program:stop(C),
+    ok = file:delete(Path).
+
+%% The server calls the program back while that waits for its reply.
+the_guide_has_an_event_loop(#{nodes := [A | _], path := Path, config := Config} = World, _) ->
+    _ = start(World, A, billing),
+    Program = compile_guide(proplists:get_value(priv_dir, Config)),
+    Port = open_port({spawn_executable, Program}, [{args, [Path, "sessions"]}, exit_status]),
+    holt_ct:await(A, fun() -> holt_registry:lookup(?R, gateway) =/= [] end),
+    Gateway = holt_ct_program:via(?R, gateway),
+    Ask = fun(Request) -> call(A, gen_server, call, [Gateway, Request, ?WAIT_MS]) end,
+    ?assertEqual({ok, 7}, Ask({billing, 7})),
+    ?assertEqual({ok, pong}, Ask({billing, call_back})),
+    ?assertEqual({error, <<"there is no such name or process">>}, Ask({nobody, 7})),
+    call(A, erlang, exit, [call(A, holt_registry, whereis_name, [{?R, gateway}]), kill]),
+    receive
+        {Port, {exit_status, Status}} -> ?assertEqual(1, Status)
+    after ?WAIT_MS -> error(still_running)
+    end.
+
+%%--------------------------------------------------------------------
+%% Limits
+
+open_calls_have_a_bound(#{nodes := [A | _]} = World, C) ->
+    Pid = start(World, A, busy),
+    ?assertMatch({busy, _, 16384}, run(C, many_calls, null, Pid, hold, 20000)),
+    ?OK = run(C, cast, null, Pid, release),
+    ?OK = run(C, skip, null, null, null, 16384),
+    ?assertMatch({ok, 16384, _}, run(C, many_calls, ?R, busy, 1, 16384)),
+    ?OK = run(C, skip, null, null, null, 16384).
+
+%% A full lane leaves room for other targets.
+waiting_casts_have_a_bound(#{nodes := [A | _] = Nodes} = World, C) ->
+    _ = start(World, A, healthy),
+    take_down(World, A, full),
+    ?OK = run(C, set_timeout, null, null, null, 1000),
+    {Code, _, Count} = run(C, many_casts, ?R, full, <<0:?MIB/unit:8>>, 100),
+    ?assertMatch({_, 16} when Code =:= busy; Code =:= timeout, {Code, Count}),
+    ?assertMatch({ok, 1, _}, run(C, call, ?R, healthy, 1)),
+    bring_up(Nodes, full),
+    holt_ct:await(A, fun() -> length(holt:call(holt_ct_program:via(?R, full), log)) =:= 16 end).
+
+%% The replies would take 2 GiB.
+unread_replies_have_a_bound(#{nodes := [A | _], daemon := Daemon, path := Path} = World, C) ->
+    _ = start(World, A, large),
+    ?OK = run(C, call, ?R, large, {keep, <<0:?MIB/unit:8>>}),
+    {Deaf, _} = holt_ct_program:attach(Path),
+    _ = run(Deaf, many_calls, ?R, large, kept, 2048),
+    _ = holt_daemon:await_line("dropped C program.*(not reading|exceed 512 MiB)", Daemon),
+    ?assertMatch({ok, 1, _}, run(C, call, ?R, large, 1, ?WAIT_MS)),
+    {ok, Status} = file:read_file("/proc/" ++ holt_test_daemon:os_pid(Daemon) ++ "/status"),
+    {match, [Kb]} = re:run(Status, "VmHWM:\\s+([0-9]+)", [{capture, all_but_first, list}]),
+    ?assert(list_to_integer(Kb) < 1024 * 1024, Kb),
+    holt_ct_program:stop(Deaf).
+
+%% The connection stays open for a minute, and the key is free for a successor long before that.
+a_silent_node_ends_async_calls(#{nodes := [A, B] = Nodes} = World, C) ->
+    _ = holt_ct_session:add_node(World, Nodes, #{}),
+    _ = start(World, B, moves),
+    ?OK = run(C, call, ?R, moves, log),
+    ok = holt_test:freeze(B),
+    {ok, _, Call} = run(C, call_async, ?R, moves, 1, -1),
+    ?assertEqual({exited, Call, noconnection}, next(C)),
+    ?assertEqual([], log(A, moves)),
+    {ok, _, Again} = run(C, call_async, ?R, moves, 2, -1),
+    ?assertEqual({reply, Again, 2}, next(C)),
+    ok = holt_test:kill(B).
+
+%%--------------------------------------------------------------------
+%% Helpers
+
+%% Leaves a child in backoff until it is brought up.
+take_down(#{nodes := Nodes, daemon := Daemon} = World, Node, Key) ->
+    Pid = start(World, Node, Key),
+    holt_ct_session:fail_starts(Nodes, Key, true),
+    true = call(Node, erlang, exit, [Pid, kill]),
+    Child = fun() -> lists:keyfind(Key, 1, holt_supervisor:which_children(workers)) end,
+    [holt_ct:await(Each, fun() -> element(2, Child()) =:= restarting end) || Each <- Nodes],
+    holt_ct_daemon:await_answer(Node, Daemon, {whereis, ?R, Key}, undefined).
+
+callers(Nodes) ->
+    [Pid || Node <- Nodes, Pid <- call(Node, holt_ct_program, callers, [])].
+
+%% Returns a node on which a request has been seen to wait.
+await_relay(Nodes) ->
+    Deadline = holt_deadline:new(?WAIT_MS),
+    Try = fun() -> hd([node(Pid) || Pid <- callers(Nodes)] ++ [again]) end,
+    holt_deadline:poll(Try, Deadline, no_relay).
+
+bring_up(Nodes, Key) ->
+    holt_ct_session:fail_starts(Nodes, Key, false).
+
+compile_guide(Directory) ->
+    Ebin = filename:dirname(code:which(holt_registry)),
+    Root = hd(string:split(filename:absname(Ebin), "/_build/", trailing)),
+    {ok, Guide} = file:read_file(filename:join(Root, "docs/guides/c-programs.md")),
+    {match, Blocks} = re:run(Guide, "```c\n(.*?)```", [global, dotall, {capture, [1], binary}]),
+    [Source] = [Block || [Block] <- Blocks, binary:match(Block, <<"holt_call_async">>) =/= nomatch],
+    Program = filename:join(Directory, "gateway"),
+    ok = file:write_file(Program ++ ".c", Source),
+    Ei = code:lib_dir(erl_interface),
+    Arguments = [
+        "-Wall", "-Wextra", "-Werror", Program ++ ".c", "-o", Program,
+        "-I", Root ++ "/c_src/libclient", "-isystem", Ei ++ "/include",
+        Root ++ "/_build/native/release/libholt-client.a", "-L", Ei ++ "/lib", "-lei", "-pthread"
+    ],
+    ?assertMatch({0, _}, holt_daemon:command(os:find_executable("cc"), Arguments)),
+    Program.
