@@ -4,7 +4,10 @@
  *     bench_program serve SOCKET COUNT   attaches clients named 1 to COUNT, and
  *                                        answers the calls to the last one
  *     bench_program lookup SOCKET COUNT  times COUNT lookups, in turn with as
- *                                        many bare round trips */
+ *                                        many bare round trips
+ *     bench_program cast SOCKET COUNT KEYS   times COUNT casts to the keys 1 to
+ *                                        KEYS in turn, and a call behind them
+ *     bench_program call SOCKET COUNT KEYS   times calls to them */
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -134,14 +137,51 @@ look_up(const char *path, size_t count, ei_x_buff *key)
   free(times);
 }
 
+static void
+request(holt_client *client, bool is_call, long number, ei_x_buff *key)
+{
+  key->index = 0;
+  (void)ei_x_encode_long(key, number);
+  must((is_call ? holt_call(client, REGISTRY, key, key, NULL, 30000)
+                : holt_cast(client, REGISTRY, key, key)) == 0,
+       holt_last_error(client));
+}
+
+/* Prints the nanoseconds of the median call, or of all casts. */
+static void
+time_requests(const char *path, bool is_call, long count, long keys)
+{
+  holt_client *const client = attach(path);
+  long long *const times = calloc((size_t)count, sizeof *times);
+  ei_x_buff key;
+  must(times != NULL && keys > 0 && ei_x_new(&key) == 0, "out of memory");
+  request(client, true, 1, &key);
+  const long long first = now_ns();
+  for (long i = 0; i < count; i++) {
+    const long long start = now_ns();
+    request(client, is_call, 1 + i % keys, &key);
+    times[i] = now_ns() - start;
+  }
+  request(client, true, 1 + (count - 1) % keys, &key);
+  const long long total = now_ns() - first;
+  qsort(times, (size_t)count, sizeof *times, compare);
+  printf("%lld\n", is_call ? times[count / 2] : total);
+  holt_close(client);
+  (void)ei_x_free(&key);
+  free(times);
+}
+
 int
 main(int argc, char **argv)
 {
   ei_x_buff key;
-  const long count = argc == 4 ? strtol(argv[3], NULL, 10) : 0;
+  const long count = argc >= 4 ? strtol(argv[3], NULL, 10) : 0;
   must(count > 0 && ei_x_new(&key) == 0,
-       "usage: bench_program serve|lookup SOCKET COUNT");
-  if (strcmp(argv[1], "serve") == 0) {
+       "usage: bench_program serve|lookup|cast|call SOCKET COUNT [KEYS]");
+  if (argc == 5) {
+    time_requests(argv[2], strcmp(argv[1], "call") == 0, count,
+                  strtol(argv[4], NULL, 10));
+  } else if (strcmp(argv[1], "serve") == 0) {
     serve(argv[2], count, &key);
   } else {
     must(count % BATCH == 0, "COUNT must be a multiple of 100");

@@ -5,9 +5,9 @@
 -behaviour(gen_server).
 
 %% On the conductor
--export([rows/2]).
+-export([rows/2, run/4, output/2, root/1]).
 %% On a node
--export([start_server/0, await/1, time_calls/1]).
+-export([start_server/1, await/1, time_calls/1]).
 -export([init/1, handle_call/3, handle_cast/2]).
 
 -define(CLIENTS, 1000).
@@ -20,11 +20,11 @@
 rows(#{work := Work} = Setup, Rounds) ->
     [A, B] = Nodes = [bench_nodes:start(Setup, Letter, [holt], []) || Letter <- ["a", "b"]],
     ok = bench_nodes:connect(Nodes),
-    {ok, _} = bench_nodes:call(B, ?MODULE, start_server, []),
+    {ok, _} = bench_nodes:call(B, ?MODULE, start_server, [server]),
     Socket = filename:join(Work, "socket"),
     {Daemon, Name, _} = bench_cnode:start_daemon(Setup, bench_nodes:name(A), ["--socket", Socket]),
     _ = bench_nodes:call(A, bench_cnode, await_count, [{holtd, Name}, 1]),
-    Server = run(Setup, "serve", Socket, ?CLIENTS),
+    Server = run(Setup, "serve", Socket, [?CLIENTS]),
     ok = bench_nodes:call(A, ?MODULE, await, [[server, ?CLIENTS]]),
     Calls = [bench_nodes:call(A, ?MODULE, time_calls, [?CALLS]) || _ <- lists:seq(1, Rounds)],
     Lookups = [time_lookups(Setup, Socket) || _ <- lists:seq(1, Rounds)],
@@ -34,20 +34,25 @@ rows(#{work := Work} = Setup, Rounds) ->
     Remote = [{beam, "a remote GenServer"}],
     bench_rows:row("a call to one of 1,000 C clients", time, holtd, Remote, #{beam => 2}, Calls),
     Bare = [{bare, "a bare round trip"}],
-    bench_rows:row("a lookup by a C client", time, holtd, Bare, #{bare => 1.5}, Lookups).
+    bench_rows:row("a lookup by a C client", time, holtd, Bare, #{bare => 1.5}, Lookups),
+    bench_program_requests:rows(Setup, Rounds).
 
 -spec time_lookups(bench_nodes:setup(), string()) -> bench_rows:round().
 time_lookups(Setup, Socket) ->
-    Output = output(run(Setup, "lookup", Socket, ?CALLS), ""),
+    Output = output(run(Setup, "lookup", Socket, [?CALLS]), ""),
     {ok, [Lookup, Bare], _} = io_lib:fread("~d ~d", Output),
     #{holtd => Lookup, bare => Bare}.
 
--spec run(bench_nodes:setup(), string(), string(), pos_integer()) -> port().
-run(#{ebin := Ebin}, Mode, Socket, Count) ->
-    [Root, _] = string:split(Ebin, "/_build/", trailing),
-    open_port({spawn_executable, filename:join(Root, "_build/native/bench_program")}, [
-        {args, [Mode, Socket, integer_to_list(Count)]}, exit_status
+-spec run(bench_nodes:setup(), string(), string(), [pos_integer()]) -> port().
+run(Setup, Mode, Socket, Numbers) ->
+    open_port({spawn_executable, filename:join(root(Setup), "_build/native/bench_program")}, [
+        {args, [Mode, Socket | lists:map(fun integer_to_list/1, Numbers)]}, exit_status
     ]).
+
+%% @doc Returns the checkout.
+-spec root(bench_nodes:setup()) -> string().
+root(#{ebin := Ebin}) ->
+    hd(string:split(Ebin, "/_build/", trailing)).
 
 -spec output(port(), string()) -> string().
 output(Port, Output) ->
@@ -61,9 +66,9 @@ output(Port, Output) ->
 %%--------------------------------------------------------------------
 %% On nodes
 
--spec start_server() -> {ok, pid()}.
-start_server() ->
-    gen_server:start(via(server), ?MODULE, [], []).
+-spec start_server(Key :: term()) -> {ok, pid()}.
+start_server(Key) ->
+    gen_server:start(via(Key), ?MODULE, [], []).
 
 -spec await([term()]) -> ok.
 await(Keys) ->
