@@ -13,7 +13,9 @@
 %% It may also depend on anybody's cast.  So a gate that has waited a moment for calls is
 %% <em>ajar</em>: the couriers of queued casts hand them to the server on the process's node, one at
 %% a time.  That passes one on only if the process is idle and the gate is still waiting.  So no
-%% backlog builds up, and no cast can arrive after the last acknowledgement.
+%% backlog builds up, and no cast can arrive after the last acknowledgement.  A process that has
+%% taken such a cast can join the gates of its node.  Otherwise a call from its handler would wait for
+%% another process's successor, and the deferred reply with it.
 %%
 %% The gate of a child that is a supervisor includes those of the named processes below it.  These
 %% can still call each other.  They can also join the gate of another such child, or two trees
@@ -73,7 +75,7 @@ pass(Pid) ->
 %% The gate is closed, but the caller may be one that an open call depends on.
 -spec join(pid(), Above :: [pid()]) -> boolean().
 join(Pid, []) ->
-    case holt_lineage:is_below(Pid) of
+    case has_late_cast() orelse holt_lineage:is_below(Pid) of
         true -> ask_to_join(Pid);
         false -> false
     end;
@@ -81,8 +83,12 @@ join(Pid, [Child]) ->
     case {holt_lineage:is_below(Child), holt_marks:above(self())} of
         {true, _} -> is_process_alive(Pid);
         {false, [_OtherChild]} -> ask_to_join(Child);
-        {false, []} -> false
+        {false, []} -> has_late_cast() andalso ask_to_join(Child)
     end.
+
+-spec has_late_cast() -> boolean().
+has_late_cast() ->
+    ets:member(?GATES, {late_cast, self()}).
 
 %% The server enters the caller anew, maybe at another gate.
 -spec ask_to_join(pid()) -> boolean().

@@ -5,6 +5,7 @@
 -define(SERVER, holt_gate).
 %% The closed gates: {Process, {closed, Ref} | Deadline}.
 %% Those of them that are ajar: {{ajar, Process}, Deadline}.
+%% The local ones that a cast has slipped through: {{late_cast, Process}}.
 %% Also the nodes that have gates: {Node, peer}.
 -define(GATES, holt_gate).
 %% The callers that have entered: {Caller, Process, IsAwaited}.

@@ -235,6 +235,7 @@ finish(How, Pid, #data{closed = Closed} = Data) ->
     case maps:take(Pid, Closed) of
         {#gate{monitor = Monitor, move = #{below := Below}} = Gate, Rest} ->
             true = demonitor(Monitor),
+            true = ets:delete(?GATES, {late_cast, Pid}),
             ok = notify_above(Pid, Gate),
             Finished = post(all, [{How, Pid}], Data#data{closed = Rest}),
             lists:foldl(fun(Of, Acc) -> finish(How, Of, Acc) end, Finished, Below);
@@ -280,6 +281,7 @@ slip(Pid, Message, #data{closed = Closed}) ->
         end,
     case ajar_ms(Gate) > 0 andalso holt_probe:activity(Pid) of
         waiting ->
+            true = ets:insert(?GATES, {{late_cast, Pid}}),
             Gate#gate.keeper ! {Gate#gate.ref, cast_admitted},
             Pid ! Message,
             sent;

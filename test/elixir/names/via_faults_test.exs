@@ -102,6 +102,20 @@ defmodule Holt.ViaFaultsTest do
       assert node(Test.call(b, GenServer, :whereis, [via(:room)])) == b
     end
 
+    test "reaches another such child from the handler of a cast", %{a: a, b: b} = context do
+      lobby = start(a, context, key: :lobby)
+      Test.call(b, :erlang, :spawn, [Holt, :call, [via(:lobby), :await, :infinity]])
+      Lab.await(fn -> Test.call(a, GenServer, :call, [lobby, :waiting]) == 1 end)
+      close_with_open_call(context, start(a, context, []))
+      Lab.await(fn -> Test.call(a, :holt_gate, :is_closed, [lobby]) end)
+
+      :ok = Test.call(b, Holt, :cast, [via(:room), {:run, {Room, :add, [nil, :lobby]}}])
+      :ok = Test.call(b, Holt, :cast, [via(:room), {:add, :behind}])
+      Lab.await(fn -> handled(context) == [:behind] end)
+      for key <- [:room, :lobby], do: Test.call(b, Holt, :cast, [via(key), {:wake, :woken}])
+      Lab.await(fn -> results(context.book) == [:woken] end)
+    end
+
     @tag :extended
     test "gets them as a singleton with a lease too", %{a: a, book: book} = context do
       path = Path.join(System.tmp_dir!(), "holt-lease-#{System.pid()}.db")

@@ -70,6 +70,8 @@ defmodule Lab.Room do
   @impl true
   def handle_cast({:add, item}, room), do: write(item, room) && {:noreply, room}
 
+  def handle_cast({:run, hook}, room), do: run(hook) && {:noreply, room}
+
   def handle_cast({:add, item, ms}, room),
     do: Process.sleep(ms) && handle_cast({:add, item}, room)
 
