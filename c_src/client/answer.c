@@ -237,6 +237,56 @@ tell_elements(const struct client *client, struct holt_etf_reader *reader)
   }
 }
 
+/* Appends a child's {M, F, A}.  A record may have {holt_encoded, Binary} for
+ * the arguments, and other bytes may follow the term in that binary. */
+static void
+show_start(const struct client *client, struct holt_etf_reader *reader,
+           struct text *text)
+{
+  struct holt_etf_reader arguments = *reader;
+  struct holt_etf_token encoded;
+  answer_tuple(client, &arguments, 3);
+  (void)holt_etf_skip(&arguments);
+  (void)holt_etf_skip(&arguments);
+  const size_t head_size = (size_t)(arguments.at - reader->at);
+  if (answer_is_tuple(&arguments, 2) &&
+      answer_is_atom(&arguments, "holt_encoded") &&
+      holt_etf_next(&arguments, &encoded) == 0 &&
+      encoded.type == HOLT_ETF_BINARY && encoded.size > 1) {
+    struct text term = { .bytes = NULL };
+    text_put(&term, (const char *)reader->at, head_size);
+    text_put(&term, (const char *)encoded.bytes + 1, encoded.size - 1);
+    struct holt_etf_reader plain;
+    holt_etf_init(&plain, (const uint8_t *)term.bytes, term.size);
+    const bool is_shown = syntax_show(&plain, client->syntax, text);
+    text_deinit(&term);
+    if (is_shown) {
+      (void)holt_etf_skip(reader);
+      return;
+    }
+    text->size = 0;
+  }
+  if (!syntax_show(reader, client->syntax, text)) {
+    answer_unexpected(client);
+  }
+}
+
+void
+tell_entry(const struct client *client, struct holt_etf_reader *reader)
+{
+  if (!answer_is_tuple(reader, 6)) {
+    tell_elements(client, reader);
+    return;
+  }
+  for (int i = 0; i < 5; i++) {
+    tell_term(client, reader, '\t');
+  }
+  struct text start = { .bytes = NULL };
+  show_start(client, reader, &start);
+  printf("%.*s\n", (int)start.size, start.bytes);
+  text_deinit(&start);
+}
+
 /* A line of a map: its keys, or its values. */
 static void
 tell_map(const struct client *client, struct holt_etf_reader *reader, bool keys)
@@ -313,6 +363,13 @@ json_of_entry(const struct client *client, struct holt_etf_reader *reader)
     json_t *const child = json_of_child(client, reader);
     client_must(arity == 4 ||
                 json_object_set_new(child, "module", json_of(reader)) == 0);
+    if (arity == 6) {
+      struct text start = { .bytes = NULL };
+      show_start(client, reader, &start);
+      json_t *const json = json_stringn(start.bytes, start.size);
+      client_must(json_object_set_new(child, "start", json) == 0);
+      text_deinit(&start);
+    }
     return child;
   }
   json_t *const object = json_object();

@@ -70,6 +70,9 @@ void print_label(const struct client *client, struct holt_etf_reader *reader,
 /* A tuple, as a line of its elements. */
 void tell_elements(const struct client *client, struct holt_etf_reader *reader);
 
+/* The same for an entry of a list, which may end in a start function. */
+void tell_entry(const struct client *client, struct holt_etf_reader *reader);
+
 /* The values of a map, as a line. */
 void tell_values(const struct client *client, struct holt_etf_reader *reader);
 
@@ -93,8 +96,8 @@ void json_put_pid(const struct client *client, json_t *object,
                   struct holt_etf_reader *reader);
 
 /* {Pid, Value}, which gets this name; {Key, Pid, Value}, {Key, Value} or {Id,
- * State, Node, Pid[, Module]}; a map that describes a registration, an entry or
- * a group member. */
+ * State, Node, Pid[, Module[, Start]]}; a map that describes a registration, an
+ * entry or a group member. */
 json_t *json_of_holder(const struct client *client,
                        struct holt_etf_reader *reader, const char *value);
 json_t *json_of_entry(const struct client *client,

@@ -41,6 +41,7 @@ struct client {
   enum syntax syntax;
   bool all;
   bool modules;
+  bool start;
   const char *prefix;
   const char *key;
   uint64_t limit; /* 0: all. */

@@ -67,6 +67,7 @@ static const char usage[] =
   "  --json               print JSON\n"
   "  --elixir             read and print Elixir terms: \"text\" is a binary\n"
   "  --modules            list: add each child's module, also in a pipe\n"
+  "  --start              list: also add each child's start function\n"
   "  --all                members: include absent members;\n"
   "                       status, top: show the parts of instances\n"
   "  --prefix TEXT        list, groups, watch: binary keys with this prefix\n"
@@ -129,6 +130,7 @@ enum {
   FLAG_JSON,
   FLAG_ELIXIR,
   FLAG_MODULES,
+  FLAG_START,
   FLAG_ALL,
   FLAG_PREFIX,
   FLAG_KEY,
@@ -152,6 +154,7 @@ static const struct option flags[] = {
   { "json", no_argument, NULL, FLAG_JSON },
   { "elixir", no_argument, NULL, FLAG_ELIXIR },
   { "modules", no_argument, NULL, FLAG_MODULES },
+  { "start", no_argument, NULL, FLAG_START },
   { "all", no_argument, NULL, FLAG_ALL },
   { "prefix", required_argument, NULL, FLAG_PREFIX },
   { "key", required_argument, NULL, FLAG_KEY },
@@ -212,6 +215,9 @@ take_flag(struct client *client, int flag, char *value)
     break;
   case FLAG_MODULES:
     client->modules = true;
+    break;
+  case FLAG_START:
+    client->start = true;
     break;
   case FLAG_ALL:
     client->all = true;

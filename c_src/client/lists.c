@@ -23,8 +23,8 @@ static struct holt_etf_reader
 ask_page(struct client *client, const char *command, uint64_t limit)
 {
   ei_x_buff *const request = &client->ask.request;
-  const int pairs =
-    2 + (client->prefix != NULL ? 1 : 0) + (client->modules ? 1 : 0);
+  const int pairs = 2 + (client->prefix != NULL ? 1 : 0) +
+                    (client->start || client->modules ? 1 : 0);
   client_begin(client, command, 3);
   client_must(ei_x_encode_map_header(request, pairs) == 0);
   put_option(client, "limit", limit);
@@ -33,11 +33,17 @@ ask_page(struct client *client, const char *command, uint64_t limit)
     client_must(ei_x_encode_atom(request, "prefix") == 0);
     client_put_text(client, client->prefix);
   }
-  if (client->modules) {
-    client_must(ei_x_encode_atom(request, "modules") == 0 &&
+  if (client->start || client->modules) {
+    const char *const detail = client->start ? "start" : "modules";
+    client_must(ei_x_encode_atom(request, detail) == 0 &&
                 ei_x_encode_atom(request, "true") == 0);
   }
   const struct holt_etf_reader answer = client_try(client);
+  if (client->start && answer_is_error(answer, "bad_option")) {
+    client->start = false; /* holtd 0.9.0 does not know the option. */
+    client->modules = true;
+    return ask_page(client, command, limit);
+  }
   if (client->modules && answer_is_error(answer, "bad_option")) {
     client->modules = false; /* holtd 0.1.0 does not know the option. */
     return ask_page(client, command, limit);
@@ -61,7 +67,7 @@ tell_page(const struct client *client, const struct pages *pages,
   struct holt_etf_token tail;
   for (uint32_t i = 0; i < count; i++) {
     if (!client->json) {
-      tell_elements(client, answer);
+      tell_entry(client, answer);
     } else {
       print_json_element(pages->json_of(client, answer), before + i);
     }
@@ -107,9 +113,9 @@ int
 run_list(struct client *client)
 {
   static const struct pages names = { "list", "entries", json_of_entry };
-  /* Scripts rely on plain output having four columns. */
-  client->modules |= client->json || client->syntax == SYNTAX_ELIXIR ||
-                     isatty(STDOUT_FILENO) != 0;
+  /* Scripts rely on plain output having four columns, or five in Elixir. */
+  client->modules |= client->syntax == SYNTAX_ELIXIR;
+  client->start |= client->json || isatty(STDOUT_FILENO) != 0;
   return tell_pages(client, &names);
 }
 

@@ -9,6 +9,9 @@
 #include "run.h"
 #include "text/report.h"
 
+/* How long a node may take to say whose name a key is. */
+#define CLAIMANT_MS 1000u
+
 /* A daemon of release 0.5.0 has the same reason for a missing key, but it goes
  * on to list the requests that it knows. */
 static bool
@@ -120,6 +123,47 @@ run_get(struct client *client)
   return found ? EXIT_FOUND : EXIT_NOTHING;
 }
 
+/* Returns false if no child has that name, or if nobody can tell: an older
+ * daemon refuses the request, and an older node does not answer it.  Otherwise
+ * the reader is at the elements of {Supervisor, Id, State}. */
+static bool
+ask_for_claimant(struct client *client, struct holt_etf_reader *claimant)
+{
+  const unsigned half_ms = client->timeout_ms / 2;
+  client_begin(client, "claimants", 4);
+  client_put_key(client, client->arguments[1]);
+  client_must(ei_x_encode_ulong(&client->ask.request, half_ms < CLAIMANT_MS
+                                                        ? half_ms
+                                                        : CLAIMANT_MS) == 0);
+  *claimant = client_try(client);
+  return answer_is_tuple(claimant, 2) && answer_is_atom(claimant, "ok") &&
+         answer_list(client, claimant) > 0 && answer_is_tuple(claimant, 3);
+}
+
+/* The key is no registration, and no child's id. */
+static void
+note_missing(struct client *client)
+{
+  struct holt_etf_reader claimant;
+  if (!ask_for_claimant(client, &claimant)) {
+    report("holt", "%s has nothing under %s; see holt list",
+           parts_short_name(client->arguments[0]), client->arguments[1]);
+    return;
+  }
+  struct text supervisor = { .bytes = NULL };
+  struct text id = { .bytes = NULL };
+  struct text state = { .bytes = NULL };
+  answer_text(client, &claimant, &supervisor);
+  client_must(syntax_show(&claimant, client->syntax, &id));
+  answer_text(client, &claimant, &state);
+  report("holt", "%s is the name of a child of %s that is %s. Its id is %s",
+         client->arguments[1], parts_short_name(supervisor.bytes), state.bytes,
+         id.bytes);
+  text_deinit(&supervisor);
+  text_deinit(&id);
+  text_deinit(&state);
+}
+
 int
 run_explain(struct client *client)
 {
@@ -136,11 +180,15 @@ run_explain(struct client *client)
     }
     tell_json(array);
   }
-  if (count == 0 && !client->json) {
-    note_passive_entity(client);
-  } else if (client->arguments_count == 1 && !client->json &&
-             singleton_is_down(client)) {
-    note_singleton_down(client, "");
+  if (client->json) {
+    return count > 0 ? EXIT_FOUND : EXIT_NOTHING;
+  }
+  if (client->arguments_count == 1) {
+    if (singleton_is_down(client)) {
+      note_singleton_down(client, "");
+    }
+  } else if (count == 0 && !note_passive_entity(client)) {
+    note_missing(client);
   }
   return count > 0 ? EXIT_FOUND : EXIT_NOTHING;
 }

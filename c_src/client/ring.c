@@ -339,12 +339,13 @@ run_ring(struct client *client)
   return members.count > 0 ? EXIT_FOUND : EXIT_NOTHING;
 }
 
-void
+bool
 note_passive_entity(struct client *client)
 {
   bool is_old;
   const struct members members = ask_placement(client, &is_old);
-  if (placement_is(&members, "kind", "entity_type")) {
+  const bool is_entity = placement_is(&members, "kind", "entity_type");
+  if (is_entity) {
     struct text where = { .bytes = NULL };
     text_puts(&where, members.count > 0 ? "" : ", and no node can start it");
     if (members.count > 0 && placement_is(&members, "strategy", "hash")) {
@@ -361,4 +362,5 @@ note_passive_entity(struct client *client)
     text_deinit(&where);
   }
   free(members.list);
+  return is_entity;
 }

@@ -57,8 +57,8 @@ void warn_if_degraded(struct client *client);
 int run_ring(struct client *client);
 
 /* If the instance is an entity type, says on standard error that the entity is
- * not active, and where it would start. */
-void note_passive_entity(struct client *client);
+ * not active, and where it would start.  Returns whether it is one. */
+bool note_passive_entity(struct client *client);
 
 /* top.c */
 int run_top(struct client *client);

@@ -13,6 +13,8 @@
 %%   {expects, Daemon, Question, Form, Instance, Key}
 %%                                   {holt_expects, Question, ok | not_found | not_ready | bad_id}
 %%   {received, Receipt}             no answer
+%%   {claimants, Caller, Tag, Instance, Key}
+%%                                   {Tag, {ok, [{Supervisor, Id, State}]}}, for `holt explain'
 %% '''
 %%
 %% The daemon fails every request that is unanswered when the relay exits, so a stopping relay
@@ -85,6 +87,12 @@ handle_info({expects, Daemon, Question, Form, Instance, Key}, Data) when is_pid(
     %% The lookup may ask other nodes.
     _ = spawn(fun() ->
         notify(Daemon, {holt_expects, Question, holt_relay_target:expects(Form, Instance, Key)})
+    end),
+    {noreply, Data};
+handle_info({claimants, Caller, Tag, Instance, Key}, Data) when is_pid(Caller) ->
+    %% An instance may stop during the lookup, which must not end the relay.
+    _ = spawn(fun() ->
+        notify(Caller, {Tag, {ok, holt_child_explain:claimants(Instance, Key)}})
     end),
     {noreply, Data};
 handle_info({request, Program, _, _, _, _, _, _} = Request, Data) when is_pid(Program) ->

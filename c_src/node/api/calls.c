@@ -228,6 +228,39 @@ choose_relay(const struct calls_request *request, const struct term_pid *pid)
   return choice.peer;
 }
 
+static void
+put_no_relay(struct term_writer *answer)
+{
+  commands_put_error(answer, "not_ready",
+                     "no BEAM member is connected; see holt health");
+}
+
+/* A record has only hashes of its child's names, which a node has to match. */
+static bool
+ask_for_claimants(struct calls *calls, struct pending_call *call,
+                  const struct calls_request *request,
+                  struct term_writer *answer)
+{
+  struct relay_choice choice = { .dist = request->dist };
+  const struct instance *const main = request->declared->main;
+  holt_replica_actors(instance_replica(main), consider_relay, &choice);
+  if (choice.peer == NULL) {
+    put_no_relay(answer);
+    return false;
+  }
+  struct term_writer message;
+  term_writer_init(&message, calls->mem, 0);
+  term_put_tuple(&message, 5);
+  term_put_atom(&message, "claimants");
+  put_sender(&message, calls, call);
+  term_put_atom(&message, instance_name(main));
+  term_put_slice(&message, request->key);
+  call->is_relayed = true;
+  return transmit(calls, call, choice.peer,
+                  term_slice(relay_atom, sizeof relay_atom - 1), &message,
+                  answer);
+}
+
 static bool
 send_to_relay(struct calls *calls, struct pending_call *call,
               const struct calls_request *request, const struct term_pid *pid,
@@ -236,8 +269,7 @@ send_to_relay(struct calls *calls, struct pending_call *call,
   const struct instance *const main = request->declared->main;
   struct dist_peer *const peer = choose_relay(request, pid);
   if (peer == NULL) {
-    commands_put_error(answer, "not_ready",
-                       "no BEAM member is connected; see holt health");
+    put_no_relay(answer);
     return false;
   }
   struct term_writer message;
@@ -348,6 +380,9 @@ static bool
 route(struct calls *calls, struct pending_call *call,
       const struct calls_request *request, struct term_writer *answer)
 {
+  if (request->asks_for_claimants) {
+    return ask_for_claimants(calls, call, request, answer);
+  }
   const enum declared_kind kind = request->declared->kind;
   struct term_pid pid = { .id = 0 };
   const bool is_expected = find_process(request, &pid);
@@ -393,7 +428,8 @@ bool
 calls_start(struct calls *calls, const struct calls_request *request,
             struct term_writer *answer)
 {
-  if (!check_request(calls, request->request, answer)) {
+  if (!request->asks_for_claimants &&
+      !check_request(calls, request->request, answer)) {
     return false;
   }
   struct pending_call *call = calls->slots;

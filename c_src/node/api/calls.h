@@ -59,6 +59,7 @@ struct calls_request {
   struct term_slice key; /* Canonical; empty for a singleton. */
   struct term_slice request;
   bool is_cast;
+  bool asks_for_claimants; /* Of the key; `request' is then ignored. */
   uint64_t timeout_ms;
 };
 
@@ -71,7 +72,8 @@ void calls_close(struct calls *calls);
 /* Returns true if the caller will be answered, and false after writing the
  * answer.  That is one of:
  *
- *     {ok, Reply}            [] for a cast
+ *     {ok, Reply}            [] for a cast; [{Supervisor, Id, State}] for
+ *                            claimants
  *     {exited, Reason}       of the process, or noconnection
  *     {failed, Failure}      of an entity, which has stored nothing
  *     {local, Pid}           a C program of this daemon; nothing was sent

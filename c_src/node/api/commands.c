@@ -247,6 +247,20 @@ answer_placement(struct call *call)
   placement_put(call->writer, call->commands, &declared);
 }
 
+static bool
+read_timeout(struct call *call, uint64_t *timeout_ms)
+{
+  return term_read_uint(&call->reader, timeout_ms) &&
+         *timeout_ms <= CALL_MS_MAX;
+}
+
+static void
+put_bad_timeout(struct call *call)
+{
+  commands_put_error(call->writer, "bad_option",
+                     "the timeout must be 0 to 3600000 milliseconds");
+}
+
 /* The reader is at the request. */
 static void
 deliver(struct call *call, struct term_slice key, bool is_cast)
@@ -259,10 +273,8 @@ deliver(struct call *call, struct term_slice key, bool is_cast)
                                    .key = key,
                                    .is_cast = is_cast };
   if (!term_read_term(&call->reader, &request.request) ||
-      !term_read_uint(&call->reader, &request.timeout_ms) ||
-      request.timeout_ms > CALL_MS_MAX) {
-    commands_put_error(call->writer, "bad_option",
-                       "the timeout must be 0 to 3600000 milliseconds");
+      !read_timeout(call, &request.timeout_ms)) {
+    put_bad_timeout(call);
   } else if (declared.main != call->instance) {
     commands_put_error(call->writer, "a_part",
                        "that is a part of another instance; leave out the "
@@ -290,6 +302,29 @@ deliver_to_key(struct call *call, bool is_cast)
             is_cast);
     holt_key_deinit(&key);
   }
+}
+
+static void
+answer_claimants(struct call *call)
+{
+  const struct declared declared = declared_of(call->commands, call->instance);
+  struct holt_key key;
+  if (!read_key(call, &key)) {
+    return;
+  }
+  struct calls_request request = { .dist = call->commands->dist,
+                                   .caller = call->message->peer,
+                                   .from = call->from,
+                                   .declared = &declared,
+                                   .key = term_slice(holt_key_bytes(&key),
+                                                     holt_key_size(&key)),
+                                   .asks_for_claimants = true };
+  if (read_timeout(call, &request.timeout_ms)) {
+    call->later = calls_start(&call->commands->calls, &request, call->writer);
+  } else {
+    put_bad_timeout(call);
+  }
+  holt_key_deinit(&key);
 }
 
 static void
@@ -329,7 +364,7 @@ answer_page(struct call *call, bool groups)
     commands_put_error(
       call->writer, "bad_option",
       "invalid option; expected prefix (a binary), limit (1 to 10000), modules "
-      "(a boolean) or from (the cursor of the previous page)");
+      "or start (a boolean) or from (the cursor of the previous page)");
   }
 }
 
@@ -620,6 +655,7 @@ static const struct command commands_known[] = {
   { "explain", 3, OF_NAMES | OF_CHILDREN, answer_explain },
   { "whereis", 2, OF_SINGLETONS, answer_whereis_singleton },
   { "explain", 2, OF_SINGLETONS, answer_explain_singleton },
+  { "claimants", 4, OF_NAMES | OF_CHILDREN, answer_claimants },
   { "placement", 2, OF_ALL, answer_placement },
   { "call", 5, OF_NAMES | OF_CHILDREN, answer_call },
   { "cast", 5, OF_NAMES | OF_CHILDREN, answer_cast },

@@ -7,7 +7,11 @@
 #include <holt/children.h>
 
 #include "api/health.h"
+#include "instance/child.h"
 #include "instance/singleton.h"
+
+/* A summary looks at so many children, which takes a few milliseconds. */
+#define CHILDREN_CHECKED 20000u
 
 static struct term_slice
 name_of(const struct instance *instance)
@@ -252,6 +256,22 @@ put_count(struct text *summary, const struct instance *instance,
 }
 
 static void
+put_down(struct text *summary, const struct instance *supervisor)
+{
+  char phrase[96] = "";
+  size_t seen;
+  const size_t down =
+    child_count_down(instance_replica(supervisor), CHILDREN_CHECKED, &seen);
+  if (seen >= CHILDREN_CHECKED && seen < instance_count(supervisor)) {
+    (void)snprintf(phrase, sizeof phrase, ", %zu down of %zu checked", down,
+                   seen);
+  } else if (down > 0) {
+    (void)snprintf(phrase, sizeof phrase, ", %zu down", down);
+  }
+  text_puts(summary, phrase);
+}
+
+static void
 summarize_singleton(const struct instance *instance, struct text *summary)
 {
   const struct singleton singleton = singleton_of(instance);
@@ -287,10 +307,12 @@ declared_summarize(const struct declared *declared, struct text *summary)
     break;
   case DECLARED_SUPERVISOR:
     put_count(summary, main, "child", "children");
+    put_down(summary, main);
     break;
   case DECLARED_NAMES:
     put_count(summary, main, "name", "names");
     put_count(summary, declared->supervisor, "supervised", "supervised");
+    put_down(summary, declared->supervisor);
     if (declared->groups != NULL && instance_count(declared->groups) > 0) {
       put_count(summary, declared->groups, "group membership",
                 "group memberships");

@@ -11,6 +11,7 @@ struct page {
   uint64_t limit;
   uint64_t from;
   bool modules;
+  bool start;
   uint32_t count;
   size_t visits;
 };
@@ -29,6 +30,9 @@ read_options(struct holt_etf_reader *reader, struct page *page)
     } else if (term_read_atom_is(reader, "modules")) {
       page->modules = term_read_atom_is(reader, "true");
       ok = page->modules || term_read_atom_is(reader, "false");
+    } else if (term_read_atom_is(reader, "start")) {
+      page->start = term_read_atom_is(reader, "true");
+      ok = page->start || term_read_atom_is(reader, "false");
     } else {
       ok = term_read_atom_is(reader, "from") &&
            term_read_uint(reader, &page->from);
@@ -67,6 +71,15 @@ put_pair(void *user, const struct holt_view *view)
   return true;
 }
 
+static enum child_detail
+detail_of(const struct page *page)
+{
+  if (page->start) {
+    return CHILD_START;
+  }
+  return page->modules ? CHILD_MODULE : CHILD_BRIEF;
+}
+
 static bool
 put_child(void *user, const struct holt_view *view)
 {
@@ -74,7 +87,7 @@ put_child(void *user, const struct holt_view *view)
   struct holt_child child;
   holt_child_of_view(page->replica, view, &child);
   if (is_wanted(page, view)) {
-    child_put(page->writer, &child, page->modules);
+    child_put(page->writer, &child, detail_of(page));
     page->count++;
   }
   return true;

@@ -9,7 +9,8 @@
  * Options are `limit' (entries of this page, about), `prefix' (a binary: only
  * binary keys that begin with it) and `from' (Next of the page before).  What
  * is there all the time is on one page exactly.  With `modules' set to true,
- * a child has its module as a fifth element.
+ * a child has its module as a fifth element.  With `start' it has that too, and
+ * its start function as a sixth.
  *
  * Cost:    PAGE_VISITS are looked at, fewer when the turn is over: a page may
  *          be short, or empty, and still have a next one.

@@ -66,13 +66,24 @@ child_put_pid(struct term_writer *writer, struct term_slice pid)
   }
 }
 
+static void
+put_element(struct term_writer *writer, const struct holt_child *child,
+            uint32_t index)
+{
+  struct term_slice element;
+  if (read_element(child, index, &element)) {
+    term_put_slice(writer, element);
+  } else {
+    term_put_atom(writer, "undefined");
+  }
+}
+
 void
 child_put(struct term_writer *writer, const struct holt_child *child,
-          bool with_module)
+          enum child_detail detail)
 {
   struct term_slice pid;
-  struct term_slice module;
-  term_put_tuple(writer, with_module ? 5 : 4);
+  term_put_tuple(writer, detail);
   term_put_raw(writer, child->id, child->id_size);
   term_put_atom(writer, child_state(child, &pid));
   if (child->member != NULL) {
@@ -81,9 +92,44 @@ child_put(struct term_writer *writer, const struct holt_child *child,
     term_put_atom(writer, "undefined");
   }
   child_put_pid(writer, pid);
-  if (with_module && read_element(child, 1, &module)) {
-    term_put_slice(writer, module);
-  } else if (with_module) {
-    term_put_atom(writer, "undefined");
+  if (detail >= CHILD_MODULE) {
+    put_element(writer, child, 1);
   }
+  if (detail >= CHILD_START) {
+    term_put_tuple(writer, 3);
+    for (uint32_t i = 1; i <= 3; i++) {
+      put_element(writer, child, i);
+    }
+  }
+}
+
+struct down_count {
+  const struct holt_replica *replica;
+  size_t seen;
+  size_t down;
+};
+
+static bool
+count_if_down(void *user, const struct holt_view *view)
+{
+  struct down_count *const count = user;
+  struct holt_child child;
+  struct term_slice pid;
+  holt_child_of_view(count->replica, view, &child);
+  (void)child_state(&child, &pid);
+  count->seen++;
+  count->down += pid.size == 0 ? 1 : 0;
+  return true;
+}
+
+size_t
+child_count_down(const struct holt_replica *replica, size_t max, size_t *seen)
+{
+  struct down_count count = { .replica = replica };
+  uint64_t from = 0;
+  do {
+    from = holt_map_scan(replica, from, count_if_down, &count);
+  } while (from != 0 && count.seen < max);
+  *seen = count.seen;
+  return count.down;
 }

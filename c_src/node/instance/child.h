@@ -36,8 +36,20 @@ const char *child_state(const struct holt_child *child, struct term_slice *pid);
 /* The process, or `undefined'. */
 void child_put_pid(struct term_writer *writer, struct term_slice pid);
 
-/* {Id, State, Node | undefined, Pid | undefined[, Module]}. */
+/* The values are the sizes of the tuples. */
+enum child_detail {
+  CHILD_BRIEF = 4,
+  CHILD_MODULE = 5,
+  CHILD_START = 6
+};
+
+/* {Id, State, Node | undefined, Pid | undefined[, Module[, {M, F, A}]]}. */
 void child_put(struct term_writer *writer, const struct holt_child *child,
-               bool with_module);
+               enum child_detail detail);
+
+/* Counts the children that have no process.  It stops after about `max'
+ * records, and sets *seen to how many it has looked at. */
+size_t child_count_down(const struct holt_replica *replica, size_t max,
+                        size_t *seen);
 
 #endif /* HOLT_NODE_CHILD_H */

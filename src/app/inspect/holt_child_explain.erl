@@ -4,7 +4,7 @@
 %% {@link holt_supervisor:list_children/1}.
 -module(holt_child_explain).
 
--export([explain/2, by_id/2, list/1]).
+-export([explain/2, by_id/2, list/1, claimants/2]).
 
 -export_type([result/0]).
 
@@ -50,6 +50,38 @@ by_via(Name, Module, Via) ->
 -spec by_found(atom(), {ok, Id :: term()} | {error, not_found} | holt_nif:invalid()) -> result().
 by_found(Name, {ok, Id}) -> by_id(Name, Id);
 by_found(_Name, Error) -> Error.
+
+%% @doc Returns the children that a key names, also while they are down.  For a registry they may be
+%% of any supervisor, and for a supervisor the key may be in any registry.  Reads only this node.
+-spec claimants(Instance :: term(), Key :: term()) ->
+    [{Supervisor :: atom(), Id :: term(), State :: atom()}].
+claimants(Instance, Key) ->
+    Supervisors = holt_child_instances:list(supervising),
+    Pairs =
+        case lists:member(Instance, Supervisors) of
+            true -> [{Instance, Registry} || {Registry, _} <- holt_nif:instances()];
+            false -> [{Sup, Instance} || is_atom(Instance), Sup <- Supervisors]
+        end,
+    lists:uniq([
+        {Sup, Id, shown_state(Sup, Record)}
+     || {Sup, Registry} <- Pairs,
+        Id <- claimant_ids(Sup, Registry, Key),
+        {_, _, _, _, _, _, _} = Record <- [holt_nif:child_get(Sup, Id)]
+    ]).
+
+%% In a names instance, the key is the id.
+-spec claimant_ids(Supervisor :: atom(), Registry :: atom(), Key :: term()) -> [Id :: term()].
+claimant_ids(Sup, Registry, Key) ->
+    case holt_children:find_config(Sup) of
+        {ok, #{names := Registry}} -> [Key];
+        {ok, _} -> holt_succession:claimants(Sup, Registry, Key);
+        error -> []
+    end.
+
+-spec shown_state(Supervisor :: atom(), Record :: tuple()) -> atom().
+shown_state(Sup, Record) ->
+    State = holt_child:seen(element(1, Record), holt_nif:children_quorate(Sup)),
+    element(1, state(State, Record, fun holt_arrival:phase/1)).
 
 %% @doc Describes the child with this id.
 -spec by_id(Name :: atom(), Id :: term()) -> result().

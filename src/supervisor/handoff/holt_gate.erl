@@ -14,8 +14,8 @@
 %% <em>ajar</em>: the couriers of queued casts hand them to the server on the process's node, one at
 %% a time.  That passes one on only if the process is idle and the gate is still waiting.  So no
 %% backlog builds up, and no cast can arrive after the last acknowledgement.  A process that has
-%% taken such a cast can join the gates of its node.  Otherwise a call from its handler would wait for
-%% another process's successor, and the deferred reply with it.
+%% taken such a cast can join the gates of its node.  Otherwise a call from its handler would wait
+%% for another process's successor, and the deferred reply with it.
 %%
 %% The gate of a child that is a supervisor includes those of the named processes below it.  These
 %% can still call each other.  They can also join the gate of another such child, or two trees

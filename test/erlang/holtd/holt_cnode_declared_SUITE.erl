@@ -28,7 +28,14 @@ all() ->
         ]).
 
 groups() ->
-    [{shared, [], [one_line_and_one_card_each, entities_start_by_the_ring, a_singleton_is_found]}].
+    [
+        {shared, [], [
+            one_line_and_one_card_each,
+            entities_start_by_the_ring,
+            a_singleton_is_found,
+            a_child_that_is_down_is_shown
+        ]}
+    ].
 
 init_per_suite(Config) -> holt_ct_daemon:init_suite(holt_ct_daemon:init_case(none, Config)).
 end_per_suite(_Config) -> ok.
@@ -121,6 +128,35 @@ entities_start_by_the_ring(Config) ->
     ]),
     expect(Site, [whereis, ?TYPE], 2, "an argument is missing; .* needs no KEY\n"),
     holt_daemon:stop(Daemon).
+
+a_child_that_is_down_is_shown(Config) ->
+    [A | _] = Nodes = holt_ct_cluster:nodes_of(Config),
+    Options = #{name => rooms, ids => generated, max_restarts => 0, quarantine_ms => infinity},
+    holt_ct_declared:start(Nodes, [{holt_supervisor, [Options]}]),
+    {_, Daemon} = Site = holt_ct_declared:start_daemon(Config, Nodes, [rooms, reg], []),
+    Broken = start_room(A, broken, 0),
+    _ = start_room(A, sound, {fun lists:sort/1, fun() -> A end, make_ref(), <<1:3>>, [a | b]}),
+    await(Site, [status], "\t2 children\n"),
+    true = call(A, erlang, exit, [Broken, kill]),
+
+    await(Site, [status], "\t2 children, 1 down\n"),
+    Start = "{gen_server,start_link,\\[{via,holt_registry,{reg,broken}},holt_ct_declared,0,",
+    await(Site, [list, rooms, "--start"], ["\tquarantined\t.*\tgen_server\t", Start]),
+    expect(Site, [list, rooms, "--json"], 0, ["\"module\":\"gen_server\",\"start\":\"", Start]),
+    ?assertMatch([[_, _, _, _], [_, _, _, _]], holt_ct_declared:rows(Site, [list, rooms])),
+    Said = "broken is the name of a child of rooms that is quarantined. Its id is (.*)\n",
+    [await(Site, [explain, Instance, broken], Said) || Instance <- [reg, rooms]],
+    {1, Note} = holt(Site, [explain, reg, broken]),
+    [[Id]] = matches(Note, Said),
+    expect(Site, [explain, rooms, Id], 0, "\nquarantined\t"),
+    expect(Site, [explain, rooms, nobody], 1, "rooms has nothing under nobody; see holt list"),
+    holt_daemon:stop(Daemon).
+
+start_room(Node, Key, Argument) ->
+    Arguments = [{via, holt_registry, {reg, Key}}, holt_ct_declared, Argument, []],
+    Spec = #{start => {gen_server, start_link, Arguments}},
+    {ok, Pid} = call(Node, holt_supervisor, start_child, [rooms, Spec]),
+    Pid.
 
 a_singleton_is_found(Config) ->
     [A | _] = Nodes = holt_ct_cluster:nodes_of(Config),
@@ -301,7 +337,7 @@ old_daemon(Holtd, Node, Config) ->
     Site = {Config, Daemon},
     await(Site, [status], "\n'holt_ct_entity.processes'\tchildren\t"),
     await(Site, [whereis, ?TYPE, 7], atom_to_list(Node)),
-    ?assertEqual({1, ""}, holt(Site, [explain, ?TYPE, 8])),
+    expect(Site, [explain, ?TYPE, 8], 1, "^holt: holt_ct_entity has nothing under 8"),
     expect(Site, [ring, ?TYPE, 7], 0, "start by another ring; upgrade holtd"),
     expect(Site, [whereis, ?TYPE], 2, "needs no KEY, with holtd 0.6.0 or later"),
     expect(Site, [call, ?TYPE, 7, get], 4, "cannot make calls; upgrade it"),
