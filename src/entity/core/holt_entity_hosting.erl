@@ -393,15 +393,26 @@ synchronize(_Changes, Hosting) ->
 
 -spec evict(Before :: hosting(), hosting()) -> {hosting(), [effect()]}.
 evict(#hosting{view = Former, eviction = Last}, #hosting{view = View} = Hosting) ->
+    IsOnlyStandby = only_stands_by(Hosting),
     Eviction =
         case eviction(View) of
             after_replies when Hosting#hosting.has_left -> early;
+            after_replies when IsOnlyStandby -> stay;
             Usual -> Usual
         end,
     HasLostNames =
         Former =/= none andalso map_get(incarnation, Former) =/= map_get(incarnation, View),
     Changed = [{evict, Eviction} || Eviction =/= Last],
     {Hosting#hosting{eviction = Eviction}, Changed ++ [evict_nameless || HasLostNames]}.
+
+%% Such a member keeps the entities that it took while no peer was booted.  Its boot is likely to end
+%% soon, and an eviction would cut off their tasks and deferred replies.
+-spec only_stands_by(hosting()) -> boolean().
+only_stands_by(#hosting{standby = on, is_drained = false, view = View}) ->
+    #{own := #{status := Status}, rows := Rows, given_weight := Weight} = View,
+    Status =/= withheld andalso Rows =:= passed andalso Weight > 0;
+only_stands_by(#hosting{}) ->
+    false.
 
 %% The last member keeps its entities when it is drained.
 -spec eviction(view()) -> eviction().

@@ -241,7 +241,7 @@ place(Why, Pid, Record, #data{name = Name, id = Id, move = Move, notes = Notes} 
         end,
     Stays =
         case {Why, Record} of
-            {start, {here, _, Child}} -> holt_placement:starts_here(Name, Child, Move);
+            {start, {here, State, Child}} -> holt_placement:starts_here(Name, State, Child, Move);
             {start, _} -> true;
             {conflict, {_, _, _}} -> not is_map_key(dismissed, Notes);
             {balance, _} -> is_map_key(pinned, Notes) andalso pin(Data) =:= Data;

@@ -11,7 +11,7 @@
 %% target does not place a child again while it is still ready for the offer that it has accepted.
 -module(holt_placement).
 
--export([starts_here/3, may_wait/3, place/6, has_untried/4, can_decode/2]).
+-export([starts_here/4, may_wait/3, place/6, has_untried/4, can_decode/2]).
 -export([takers/1, is_taker/2, actor/2, give/3]).
 %% For other nodes
 -export([can_decode/1]).
@@ -46,12 +46,14 @@
 -define(ANY, [ready, stopped, booting, failing, no_code]).
 
 %% @doc Returns whether a child without a process can start here with no further question.
--spec starts_here(Name :: atom(), holt_child:child(), holt_child:move()) -> boolean().
-starts_here(Name, Child, Move) ->
+-spec starts_here(atom(), holt_child:state(), holt_child:child(), holt_child:move()) -> boolean().
+starts_here(Name, State, Child, Move) ->
     Config = holt_children:config(Name),
     IsChosen = maps:get(to, Move, line) =:= {Name, node()},
-    %% A booting member is chosen only on request, or for want of a booted one.
-    Accepted = [ready | [Verdict || IsChosen, [Verdict] <- last_tiers(Config)]],
+    %% A booting member is chosen only on request, or for want of a booted one.  It also keeps a
+    %% child that restarts at once, whose record still has the old process.
+    IsOwn = IsChosen orelse (is_pid(State) andalso node(State) =:= node()),
+    Accepted = [ready | [Verdict || IsOwn, [Verdict] <- last_tiers(Config)]],
     (IsChosen orelse not is_custom(Name)) andalso
         not holt_keepers:is_drained(Name) andalso not holt_child:is_packed(Child) andalso
         lists:member(holt_readiness:own(Config, holt_readiness:need(Config, Child)), Accepted).

@@ -32,6 +32,19 @@ defmodule Holt.BootingTest do
     Lab.ready([new, other], [Lab.Unique, Lab.Dynamic, Lab.Seat])
     await_weights(other, [new, other], %{new => 1, other => 1})
     for kind <- @kinds, do: assert(homes(other, kind, 11..40) == Enum.sort([new, other]))
+
+    # What a node has taken stays there when its peer boots first, and restarts there.
+    entities = fn -> for id <- 11..40, do: Test.call(new, Booting, :open, [{:entity, id}]) end
+    before = entities.()
+    Booting.finish(new, new)
+    await_weights(new, [new, other], %{new => 1, other => 0})
+    assert homes(other, :entity, 41..60) == [new]
+
+    [{key, pid} | _] = Lab.alive([other])
+    Test.call(other, Process, :exit, [pid, :kill])
+    Lab.await(fn -> Map.get(Map.new(Lab.alive([new, other])), key, pid) != pid end)
+    assert node(Map.new(Lab.alive([new, other]))[key]) == other
+    assert entities.() == before
   end
 
   test "a static child that fails on the nodes that do not list it starts on one that does" do
