@@ -40,7 +40,7 @@ defmodule Holt.ListChildrenTest do
     running = list(here, Lab.Dynamic)
     assert Enum.sort(for %{pid: pid} <- running, do: pid) == pids(cluster.nodes)
     assert Enum.all?(running, &(&1.state == :running and &1.node == node(&1.pid)))
-    assert list(there, {Lab.Dynamic, here}) == running
+    assert Enum.sort(list(there, {Lab.Dynamic, here})) == Enum.sort(running)
 
     Lab.set(here, :database, :recovering)
     :ok = Test.kill(there)

@@ -90,7 +90,15 @@ finish(Writer) ->
 writer(Seed) ->
     fun() ->
         _ = rand:seed(exsss, Seed),
-        keep_writing(?WRITES)
+        try
+            keep_writing(?WRITES)
+        catch
+            %% Nobody monitors the writer yet, so the reason would be lost.
+            Class:Reason:Stack ->
+                receive
+                    finish -> exit({Class, Reason, Stack})
+                end
+        end
     end.
 
 %% After its first writes it only updates, so that no event repairs a view that lacks a row.
