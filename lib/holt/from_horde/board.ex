@@ -67,6 +67,13 @@ defmodule Holt.FromHorde.Board do
     end
   end
 
+  @doc "Tells the peers that this node's mover has stopped, and waits up to a second for them."
+  @spec withdraw_mover(Instance.t()) :: :ok | {:error, term()}
+  def withdraw_mover(instance) do
+    Holt.Crdt.delete(instance.board, {:mover, node()})
+    Holt.Crdt.await_replication(instance.board, 1_000)
+  end
+
   @spec movers(Instance.t()) :: [{pid(), settled :: choice()}]
   def movers(instance) do
     for node <- [node() | peers(instance)],

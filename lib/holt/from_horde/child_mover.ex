@@ -70,6 +70,10 @@ defmodule Holt.FromHorde.ChildMover do
     to_holt? = Board.in_charge(state.instance) == :holt
     state = if to_holt?, do: Side.attempt(state, fn -> advance(state) end), else: state
     last_moves(state, now() + @last_moves_ms)
+
+    # Horde stops next, and its peers may fail over a child that has just moved. They take that for
+    # a copy only once this mover is gone, and its node stays connected for a while.
+    if to_holt?, do: Side.attempt(:ok, fn -> Board.withdraw_mover(state.instance) end)
   end
 
   defp last_moves(%{jobs: jobs}, _deadline) when jobs == %{}, do: :ok

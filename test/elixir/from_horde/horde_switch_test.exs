@@ -40,6 +40,20 @@ defmodule Holt.HordeSwitchTest do
     end
   end
 
+  test "a node that stops during a switch counts as gone before its Horde stops" do
+    %{nodes: [first, _, leaving] = nodes} = hotel = start(FromHorde)
+    for node <- nodes, do: Lab.set(node, :pause_ms, 20)
+    stops = Task.async(Test, :call, [leaving, Hotel, :await_stops, [15]])
+    Test.call(first, :erlang, :spawn, [FromHorde, :switch, [[to: :holt]]])
+    Task.await(stops, :infinity)
+
+    instance = Test.call(first, FromHorde.Instance, :get, [Hotel.Rooms])
+    :ok = Test.call(leaving, Supervisor, :terminate_child, [instance.root, :movers])
+    await(fn -> length(Test.call(first, FromHorde.Board, :movers, [instance])) == 2 end)
+    :ok = Test.shutdown(leaving)
+    switch(%{hotel | nodes: nodes -- [leaving]}, :holt)
+  end
+
   test "a switch that is under way can be reversed, and keeps children that are alike" do
     %{nodes: [a, b, _] = nodes} = hotel = start(FromHorde, keys: @keys ++ twins(20))
     for node <- nodes, do: Lab.set(node, :pause_ms, 20)
