@@ -128,6 +128,8 @@ defmodule Holt.ViaFaultsTest do
       Test.call(a, :erlang, :spawn, [Lab, :note, call])
       Lab.await(fn -> Test.call(a, GenServer, :call, [pid, :waiting]) == 1 end)
 
+      # Callers find the child before its tree knows of it, and a stop ends a start at once.
+      Lab.await(fn -> pid in below(a, tree) end)
       Test.call(a, :erlang, :spawn, [GenServer, :stop, [tree]])
       Lab.await(fn -> Test.call(a, :holt_gate, :is_closed, [pid]) end)
       :ok = Test.call(a, Holt.Singleton, :cast, [:room, {:wake, :woken}])
@@ -232,6 +234,13 @@ defmodule Holt.ViaFaultsTest do
   defp spawn_call(node, book, request) do
     call = [book, Holt, :call, [via(:room), request, :infinity]]
     Test.call(node, :erlang, :spawn, [Lab, :note, call])
+  end
+
+  defp below(node, supervisor) do
+    Enum.flat_map(Test.call(node, Supervisor, :which_children, [supervisor]), fn
+      {_id, pid, :supervisor, _modules} -> [pid | below(node, pid)]
+      {_id, pid, :worker, _modules} -> [pid]
+    end)
   end
 
   defp close_with_open_call(%{a: a, b: b, book: book}, pid) do
