@@ -406,9 +406,10 @@ evict(#hosting{view = Former, eviction = Last}, #hosting{view = View} = Hosting)
     {Hosting#hosting{eviction = Eviction}, Changed ++ [evict_nameless || HasLostNames]}.
 
 %% Such a member keeps the entities that it took while no peer was booted.  Its boot is likely to end
-%% soon, and an eviction would cut off their tasks and deferred replies.
+%% soon, and an eviction would cut off their tasks and deferred replies.  It shows as booting until
+%% its weight is back, which is one view after the standby has ended.
 -spec only_stands_by(hosting()) -> boolean().
-only_stands_by(#hosting{standby = on, is_drained = false, view = View}) ->
+only_stands_by(#hosting{is_drained = false, view = #{own := #{is_booting := true}} = View}) ->
     #{own := #{status := Status}, rows := Rows, given_weight := Weight} = View,
     Status =/= withheld andalso Rows =:= passed andalso Weight > 0;
 only_stands_by(#hosting{}) ->

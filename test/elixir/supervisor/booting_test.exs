@@ -44,6 +44,8 @@ defmodule Holt.BootingTest do
     Test.call(other, Process, :exit, [pid, :kill])
     Lab.await(fn -> Map.get(Map.new(Lab.alive([new, other])), key, pid) != pid end)
     assert node(Map.new(Lab.alive([new, other]))[key]) == other
+    Booting.finish(new, other)
+    await_weights(new, [new, other], %{new => 1, other => 1})
     assert entities.() == before
   end
 
