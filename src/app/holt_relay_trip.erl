@@ -15,6 +15,9 @@
 %% A report is `{holt_trip, Trip, Taken, Delivered, Refused}'.  No request by another way can
 %% overtake those up to `Delivered'.  Unless `Refused' is 0, no process has got that request or a
 %% later one, and none will from this trip.  So the daemon may repeat them.
+%%
+%% `{holt_trip_waits, Trip}' follows a `hurry' that is stuck behind a request.  Its target is not
+%% running, and may need a reply or the exit of the program to get on.
 -module(holt_relay_trip).
 
 -export([start_link/2]).
@@ -23,6 +26,8 @@
 
 %% One report covers the requests of this time.  Until then the daemon goes on using the trip.
 -define(REPORT_MS, 20).
+%% A request counts as stuck after this time.  One to a running process may need a short lookup.
+-define(STUCK_MS, 200).
 %% A stop waits so long for the casts that are still queued for an entity.
 -define(CLOSE_MS, 3000).
 -define(HIBERNATE_MS, 1000).
@@ -89,7 +94,12 @@ handle({{lookout, {Program, Tag}}, _, process, _, {result, down}}, #trip{calls =
     ok = holt_relay_target:answer({Program, Tag}, not_found),
     cancel(Tag, Trip);
 handle(hurry, #trip{queue = Queue} = Trip) ->
-    Trip#trip{queue = queue:in(hurry, Queue)};
+    watch_worker(Trip#trip{queue = queue:in(hurry, Queue)});
+handle({stuck, Worker}, #trip{worker = Worker, daemon = Daemon, id = Id} = Trip) ->
+    _ = erlang:send(Daemon, {holt_trip_waits, Id}, [noconnect]),
+    Trip;
+handle({stuck, _Earlier}, Trip) ->
+    watch_worker(Trip);
 handle({cancel, Tag}, Trip) ->
     cancel(Tag, Trip);
 handle(report, Trip) ->
@@ -113,6 +123,13 @@ handle(give_up, #trip{confirmer = Confirmer} = Trip) when is_pid(Confirmer) ->
     true = exit(Confirmer, kill),
     Trip#trip{unconfirmed = #{}};
 handle(_Late, Trip) ->
+    Trip.
+
+-spec watch_worker(#trip{}) -> #trip{}.
+watch_worker(#trip{worker = none} = Trip) ->
+    Trip;
+watch_worker(#trip{worker = Worker} = Trip) ->
+    _ = erlang:send_after(?STUCK_MS, self(), {stuck, Worker}),
     Trip.
 
 -spec tag(holt_relay_request:request()) -> none | term().

@@ -11,6 +11,7 @@
 
 enum catalog_kind {
   CATALOG_LANE,     /* By program, instance and key, or by program and pid. */
+  CATALOG_SENDER,   /* Any lane of a program. */
   CATALOG_TRIP,     /* By number. */
   CATALOG_QUESTION, /* By number. */
   CATALOG_WAITING,  /* A call in a lane, by its program and id. */

@@ -1,10 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Chooses the way of a lane's first errand, and sends it there; see lane.h. */
-#include <stdio.h>
-#include <string.h>
-
 #include "instance/view.h"
-#include "parts.h"
 #include "socket/lane.h"
 
 /* A relay counts as running for this time after a message from it. */
@@ -16,17 +12,6 @@ enum way {
   WAY_PROXY,
   WAY_UNKNOWN /* The best relay has yet to answer the daemon's probe. */
 };
-
-static bool
-has_supervisor(const struct server *server, const struct instance *instance)
-{
-  char name[PARTS_NAME_BYTES + sizeof PARTS_PROCESSES];
-  (void)snprintf(name, sizeof name, "%s" PARTS_PROCESSES,
-                 instance_name(instance));
-  const struct instance *const part =
-    names_instance(server, term_slice(name, strlen(name)));
-  return part != NULL && instance_kind(part) == INSTANCE_CHILDREN;
-}
 
 static bool
 find_holder(const struct errand *errand, struct holt_view *view)
@@ -58,7 +43,7 @@ choose_way(const struct errand *errand, struct choice *choice)
   }
   choice->needs_entities = is_to_entity;
   choice->needs_trips =
-    !is_to_entity && !has_supervisor(lane->server, errand->instance);
+    !is_to_entity && !names_have_supervisor(lane->server, errand->instance);
   choice->prefers_trips = errand->is_owned;
   choice->pinned = relays_pinned(lane->program, errand->instance);
   choice->preferred = lane->trip.relay != NULL ? lane->trip.relay->peer
@@ -168,6 +153,17 @@ send_directly(struct errand *errand)
 {
   struct holt_view view;
   struct term_writer pid;
+  if (errand_is_signal(errand)) {
+    signal_send(errand);
+    return true;
+  }
+  if (errand->instance == NULL && fence_holds(errand)) {
+    return later(errand);
+  }
+  if (errand->request.op == SOCKET_PUBLISH) {
+    fence_send_publish(errand);
+    return true;
+  }
   if (errand->instance == NULL) {
     return send_to(errand, errand->request.key);
   }
@@ -190,6 +186,11 @@ send_to_relay(struct errand *errand, enum way way, const struct choice *choice)
   if (way == WAY_UNKNOWN && choice->needs_trips) {
     if (request->op == SOCKET_SEND && choice->is_known) {
       errand_own(errand);
+    }
+    if (!choice->is_known && !errand->is_owned &&
+        uv_now(errand->lane->server->config.loop) >=
+          choice->relay->probed_ms + FROZEN_MS) {
+      return reject(errand, VERDICT_NOT_FOUND);
     }
     return later(errand);
   }
@@ -223,6 +224,10 @@ dispatch(struct errand *errand)
   }
   errand->is_unchecked = false;
   const enum way way = choose_way(errand, &choice);
+  outage_note_holder(lane, errand->instance, choice.holder);
+  if (outage_holds(errand, &choice)) {
+    return later(errand);
+  }
   if (way == WAY_TRIP && needs_question(errand, &choice)) {
     const enum verdict verdict = question_verdict(errand);
     if (!is_accepted(errand, verdict)) {
@@ -234,7 +239,9 @@ dispatch(struct errand *errand)
        lane->trip.is_refused)) {
     trip_hurry(lane);
     /* The trip may wait for long, and the way may change back meanwhile. */
-    return errand_at(lane->waiting.previous)->is_owned ? false : later(errand);
+    return errand_at(lane->waiting.previous)->is_owned && !lane->trip.is_kept
+             ? false
+             : later(errand);
   }
   return way == WAY_DIRECT ? send_directly(errand)
                            : send_to_relay(errand, way, &choice);

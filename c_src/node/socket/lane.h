@@ -22,11 +22,26 @@
  *     dispatch.c     choosing the way of the first errand
  *     trips.c        sending errands to a relay, and reading its reports
  *     questions.c    whether a key that the daemon lacks is worth waiting for
+ *     outages.c      waiting for a silent or disconnected node
+ *     signals.c      replies and exits that follow the messages of a lane
+ *     fences.c       requests that follow the messages of all lanes to a node
  */
 #ifndef HOLT_NODE_SOCKET_LANE_H
 #define HOLT_NODE_SOCKET_LANE_H
 
 #include "socket/relays.h"
+
+/* A message waits so long for its target, as that of a process does. */
+#define MESSAGE_MS 60000u
+
+/* A relay counts as frozen once it has owed an answer for this time. */
+#define FROZEN_MS 500u
+
+enum outage {
+  OUTAGE_NONE,
+  OUTAGE_SILENT,
+  OUTAGE_DISCONNECTED
+};
 
 enum verdict {
   VERDICT_OPEN,
@@ -40,6 +55,7 @@ struct question {
   struct catalog_entry entry; /* Until it is decided. */
   enum verdict verdict;       /* The best so far. */
   unsigned unanswered;
+  uint64_t frozen_ms;               /* When all that were asked count so. */
   uint64_t due_ms;                  /* When that verdict counts. */
   const struct dist_peer *answerer; /* Only for comparing. */
 };
@@ -53,6 +69,8 @@ struct errand {
   bool is_owned;
   bool is_unchecked; /* The instance was loading when it came. */
   struct question question;
+  uint64_t serial; /* Among all errands. */
+  uint64_t came_ms;
   uint64_t number;      /* In its trip. */
   uint64_t deadline_ms; /* 0 until a cast is first sent. */
   size_t size;
@@ -66,12 +84,15 @@ struct trip {
   uint64_t last;              /* The latest errand that has not been refused. */
   bool is_refused;
   bool is_hurried;
+  bool is_waiting; /* For a target that is not running, says the relay. */
+  bool is_kept;    /* Its relay is silent, and has been sent messages. */
 };
 
 struct lane {
   struct server *server;
   struct program *program; /* NULL after its exit. */
   uint32_t program_id;
+  struct catalog_entry entry;
   struct list link;    /* In program->lanes. */
   struct list stalled; /* In server->stalled, while it waits for time. */
   struct list aliases; /* The keys and pids of its target. */
@@ -79,6 +100,12 @@ struct lane {
   struct list sent;
   struct trip trip;
   bool is_paused; /* After a refusal, until the next round of retries. */
+  bool has_had_message;
+  /* The node of the key's latest holder, and the instance of that key. */
+  const struct dist_peer *home;
+  struct instance *instance;
+  enum outage outage; /* Of that node. */
+  uint64_t outage_ms;
   size_t bytes;
 };
 
@@ -99,6 +126,19 @@ void errand_free(struct errand *errand);
 /* Tells the program that the daemon is now responsible for its message. */
 void errand_own(struct errand *errand);
 
+/* Returns the lane of a program's requests to a process, or NULL. */
+struct lane *lane_of_process(struct server *server, uint32_t program,
+                             const struct term_pid *pid);
+
+/* Returns the lane of a program's published messages to a node, or NULL. */
+struct lane *lane_of_node(struct program *program,
+                          const struct dist_peer *peer);
+
+/* Both add an owned errand, or return false if there is no room. */
+bool lane_add(struct lane *lane, const struct request *request);
+bool lanes_add_publish(struct program *program, const struct dist_peer *peer,
+                       const struct request *request);
+
 /* Sends what can leave, and frees the lane if nothing is left. */
 void lane_advance(struct lane *lane);
 
@@ -117,6 +157,34 @@ bool trip_send(struct errand *errand, const struct choice *choice);
 
 /* Asks the relay to report as soon as it can. */
 void trip_hurry(struct lane *lane);
+
+/* Ends the trip without a report.  why follows its relay's name in the log. */
+void trip_abandon(struct lane *lane, const char *why);
+
+/* Returns whether the node of the key's latest holder is still waited for. */
+bool outage_lasts(struct lane *lane);
+bool outage_holds(struct errand *errand, const struct choice *choice);
+
+/* Accepts a NULL peer. */
+void outage_note_holder(struct lane *lane, struct instance *instance,
+                        const struct dist_peer *peer);
+
+/* Return whether a new request, or an errand, has to wait for other lanes.
+ * Neither may have an instance. */
+bool fence_stops(struct program *program, const struct request *request);
+bool fence_holds(const struct errand *errand);
+
+/* Sends and frees a published message. */
+void fence_send_publish(struct errand *errand);
+
+/* Has the errands that wait for other lanes tried again soon. */
+void lanes_retry_fences(struct server *server);
+
+bool errand_is_signal(const struct errand *errand);
+
+/* Sends and frees one signal, or all of a lane. */
+void signal_send(struct errand *errand);
+void signals_go_ahead(struct lane *lane);
 
 /* Returns the verdict, and asks the relays if that is due. */
 enum verdict question_verdict(struct errand *errand);

@@ -12,6 +12,10 @@
 #define PROGRAM_BYTES_MAX MEBIBYTES(64)
 #define SERVER_BYTES_MAX MEBIBYTES(256)
 
+/* Beyond the last two, a quarter more is reserved for the targets that have at
+ * most this much kept, so that the backlogs of others do not cut them off. */
+#define RESERVED_LANE_BYTES_MAX 65536u
+
 /* One timer retries the stalled lanes, at most this many in a round. */
 #define RETRY_MS 5u
 #define RETRY_LANES_MAX 256u
@@ -87,6 +91,8 @@ errand_new(struct lane *lane, const struct request *request,
     .instance = instance,
     .is_owned = request->is_async || request->id == 0,
     .is_unchecked = instance != NULL && instance_is_loading(instance),
+    .serial = ++lane->server->last_errand,
+    .came_ms = uv_now(lane->server->config.loop),
     .size = size,
   };
   uint8_t *at = errand->bytes;
@@ -152,11 +158,11 @@ errand_own(struct errand *errand)
 
 /* instance is NULL for a pid. */
 static struct catalog_key
-lane_key(const struct program *program, const struct instance *instance,
+lane_key(uint32_t program, const struct instance *instance,
          struct term_slice bytes)
 {
   return (struct catalog_key){ .kind = CATALOG_LANE,
-                               .program = program->id,
+                               .program = program,
                                .number = (uintptr_t)instance,
                                .bytes = bytes };
 }
@@ -189,7 +195,8 @@ add_alias(struct lane *lane, struct catalog_key key)
 }
 
 struct name_search {
-  const struct program *program;
+  struct server *server;
+  uint32_t program;
   const struct instance *instance;
   struct lane *lane;
 };
@@ -198,23 +205,24 @@ static bool
 match_name(void *user, const struct holt_view *view)
 {
   struct name_search *const search = user;
-  search->lane = lane_find(search->program->server,
-                           lane_key(search->program, search->instance,
-                                    term_slice(view->key, view->key_size)));
+  search->lane =
+    lane_find(search->server, lane_key(search->program, search->instance,
+                                       term_slice(view->key, view->key_size)));
   return search->lane == NULL;
 }
 
 /* A process may have taken its name after the latest request by that name. */
 static struct lane *
-lane_by_names(const struct program *program, const struct term_pid *pid)
+lane_by_names(struct server *server, uint32_t program,
+              const struct term_pid *pid)
 {
-  const struct server_config *const config = &program->server->config;
+  const struct server_config *const config = &server->config;
   const struct holt_process process = { .node = pid->node.bytes,
                                         .node_size = (uint16_t)pid->node.size,
                                         .creation = pid->creation,
                                         .id = pid->id,
                                         .serial = pid->serial };
-  struct name_search search = { .program = program };
+  struct name_search search = { .server = server, .program = program };
   for (size_t i = 0; i < config->instances_count && search.lane == NULL; i++) {
     struct holt_replica *const replica = instance_replica(config->instances[i]);
     struct holt_tour *tour = NULL;
@@ -229,12 +237,54 @@ lane_by_names(const struct program *program, const struct term_pid *pid)
   return search.lane;
 }
 
+struct lane *
+lane_of_process(struct server *server, uint32_t program,
+                const struct term_pid *pid)
+{
+  struct term_writer bytes;
+  term_writer_init(&bytes, &server->mem, 0);
+  term_put_pid(&bytes, pid);
+  struct lane *const lane =
+    lane_find(server, lane_key(program, NULL, term_writer_slice(&bytes)));
+  term_writer_deinit(&bytes);
+  return lane != NULL ? lane : lane_by_names(server, program, pid);
+}
+
+/* A node's name is no term, and so no other lane has this key. */
+static struct catalog_key
+node_key(const struct program *program, const struct dist_peer *peer)
+{
+  const char *const node = dist_peer_node(peer);
+  return lane_key(program->id, NULL, term_slice(node, strlen(node)));
+}
+
+struct lane *
+lane_of_node(struct program *program, const struct dist_peer *peer)
+{
+  return list_is_empty(&program->lanes)
+           ? NULL
+           : lane_find(program->server, node_key(program, peer));
+}
+
+static struct catalog_key
+sender_key(uint32_t program)
+{
+  return (struct catalog_key){ .kind = CATALOG_SENDER, .program = program };
+}
+
+bool
+lanes_exist(struct server *server, uint32_t program)
+{
+  return catalog_find(&server->catalog, sender_key(program)) != NULL;
+}
+
 /* What a request says about its target. */
 struct target {
   struct instance *instance;
   struct catalog_key by_key; /* Or by {Name, Node}. */
   struct catalog_key by_pid;
-  struct term_pid pid; /* If by_pid has bytes. */
+  struct term_pid pid;          /* If by_pid has bytes. */
+  const struct dist_peer *home; /* The node of the key's holder, or NULL. */
 };
 
 static struct lane *
@@ -248,7 +298,7 @@ lane_of(const struct program *program, const struct target *target)
     lane = lane_find(program->server, target->by_pid);
   }
   return lane == NULL && target->by_pid.bytes.size > 0
-           ? lane_by_names(program, &target->pid)
+           ? lane_by_names(program->server, program->id, &target->pid)
            : lane;
 }
 
@@ -265,6 +315,7 @@ lane_new(struct program *program)
     lane->server = program->server;
     lane->program = program;
     lane->program_id = program->id;
+    catalog_add(&lane->server->catalog, &lane->entry, sender_key(program->id));
     list_add(&program->lanes, &lane->link);
     list_init(&lane->stalled);
     list_init(&lane->aliases);
@@ -283,6 +334,7 @@ lane_free(struct lane *lane)
     list_remove(&alias->entry.link);
     lane_free_block(lane, alias, sizeof *alias + alias->entry.key.bytes.size);
   }
+  list_remove(&lane->entry.link);
   list_remove(&lane->link);
   list_remove(&lane->stalled);
   holt_mem_free(&lane->server->mem, lane, sizeof *lane);
@@ -294,7 +346,8 @@ abandon_waiting(struct lane *lane)
   size_t count = 0;
   list_each(link, &lane->waiting)
   {
-    count += errand_at(link)->request.id == 0 ? 1 : 0;
+    const struct request *const request = &errand_at(link)->request;
+    count += request->id == 0 && request->op == SOCKET_SEND ? 1 : 0;
     errand_free(errand_at(link));
   }
   lane_log_loss(lane, count, "the daemon is stopping");
@@ -341,11 +394,23 @@ void
 lane_stall(struct lane *lane)
 {
   struct server *const server = lane->server;
+  if (server->stopped) {
+    return;
+  }
   if (list_is_empty(&lane->stalled)) {
     list_add(&server->stalled, &lane->stalled);
   }
   if (!uv_is_active((uv_handle_t *)&server->retry_timer)) {
     (void)uv_timer_start(&server->retry_timer, on_retry, RETRY_MS, RETRY_MS);
+  }
+}
+
+void
+lanes_retry_fences(struct server *server)
+{
+  if (server->has_fences) {
+    server->has_fences = false;
+    (void)uv_timer_start(&server->retry_timer, on_retry, 0, RETRY_MS);
   }
 }
 
@@ -361,16 +426,68 @@ lane_log_loss(const struct lane *lane, size_t count, const char *why)
 /*--------------------------------------------------------------------
  * Requests */
 
+static size_t
+with_reserve(size_t limit)
+{
+  return limit + limit / 4;
+}
+
+bool
+lane_add(struct lane *lane, const struct request *request)
+{
+  struct errand *const errand =
+    lane->bytes <= with_reserve(PROGRAM_BYTES_MAX) &&
+        lane->server->lane_bytes <= with_reserve(SERVER_BYTES_MAX)
+      ? errand_new(lane, request, NULL)
+      : NULL;
+  if (errand != NULL) {
+    list_add(&lane->waiting, &errand->link);
+  }
+  return errand != NULL;
+}
+
+bool
+lanes_add_publish(struct program *program, const struct dist_peer *peer,
+                  const struct request *request)
+{
+  struct lane *lane = lane_of_node(program, peer);
+  lane = lane != NULL ? lane : lane_new(program);
+  if (lane == NULL) {
+    return false;
+  }
+  lane_stall(lane);
+  return add_alias(lane, node_key(program, peer)) && lane_add(lane, request);
+}
+
+/* A node with a backlog gets none of the reserve, however many keys it has. */
+static bool
+has_room(const struct program *program, const struct lane *lane,
+         const struct target *target)
+{
+  const size_t all_bytes = program->server->lane_bytes;
+  if (program->lane_bytes <= PROGRAM_BYTES_MAX &&
+      all_bytes <= SERVER_BYTES_MAX) {
+    return true;
+  }
+  return program->lane_bytes <= with_reserve(PROGRAM_BYTES_MAX) &&
+         all_bytes <= with_reserve(SERVER_BYTES_MAX) &&
+         (lane == NULL || lane->bytes <= RESERVED_LANE_BYTES_MAX) &&
+         !relays_have_backlog(program->server, target->home);
+}
+
 /* An async call is limited only with its program, because the library cannot
  * repeat it. */
 static bool
 admit(struct program *program, const struct request *request,
-      const struct lane *lane)
+      const struct lane *lane, const struct target *target)
 {
+  if (target->home != NULL && !request->is_async &&
+      !route_admit(program, request, dist_peer_queued(target->home))) {
+    return false;
+  }
   const bool is_full =
     lane != NULL && lane->bytes > LANE_BYTES_MAX && !request->is_async;
-  if (!is_full && program->lane_bytes <= PROGRAM_BYTES_MAX &&
-      program->server->lane_bytes <= SERVER_BYTES_MAX) {
+  if (!is_full && has_room(program, lane, target)) {
     return true;
   }
   if (request->id == 0) {
@@ -384,17 +501,34 @@ admit(struct program *program, const struct request *request,
   return false;
 }
 
+/* A program is not to wait behind the messages to a node that is out of reach.
+ * Only a names instance is sure to find the key a new holder. */
+static bool
+is_cut_off(struct lane *lane, const struct request *request,
+           const struct target *target)
+{
+  return lane != NULL && target->instance != NULL &&
+         target->by_pid.bytes.size == 0 && request->id != 0 &&
+         !request->is_async && outage_lasts(lane) &&
+         !names_have_supervisor(lane->server, target->instance);
+}
+
 static void
 enqueue(struct program *program, const struct request *request,
         const struct target *target)
 {
   struct lane *lane = lane_of(program, target);
   const bool is_behind = lane != NULL;
-  if (!is_behind && target->instance == NULL && !request->is_async) {
+  if (!is_behind && target->instance == NULL && !request->is_async &&
+      !fence_stops(program, request)) {
     route_directly(program, request);
     return;
   }
-  if (!admit(program, request, lane)) {
+  if (is_cut_off(lane, request, target)) {
+    names_refuse_unknown(program, request->id, target->instance);
+    return;
+  }
+  if (!admit(program, request, lane, target)) {
     return;
   }
   lane = is_behind ? lane : lane_new(program);
@@ -408,6 +542,8 @@ enqueue(struct program *program, const struct request *request,
                    "the daemon is out of memory");
   } else {
     errand_wait(errand, &lane->waiting);
+    lane->has_had_message |= request->op == SOCKET_SEND;
+    outage_note_holder(lane, target->instance, target->home);
     if (is_behind && request->op == SOCKET_SEND &&
         target->by_pid.bytes.size > 0) {
       errand_own(errand);
@@ -430,15 +566,17 @@ submit(struct program *program, const struct request *request,
   if (instance == NULL && term_is_pid(request->key, &target.pid)) {
     term_put_pid(&pid, &target.pid);
   } else {
-    target.by_key = lane_key(program, instance, request->key);
+    target.by_key = lane_key(program->id, instance, request->key);
   }
   if (instance != NULL && instance_is_unique(instance) &&
       holt_replica_find(instance_replica(instance), request->key.bytes,
                         request->key.size, &view)) {
     target.pid = view_pid(&view);
+    target.home = dist_peer_by_node(program->server->config.dist, view.node,
+                                    view.node_size);
     term_put_pid(&pid, &target.pid);
   }
-  target.by_pid = lane_key(program, NULL, term_writer_slice(&pid));
+  target.by_pid = lane_key(program->id, NULL, term_writer_slice(&pid));
   if (pid.error == 0) {
     enqueue(program, request, &target);
   } else {
@@ -493,7 +631,8 @@ lanes_release(struct program *program)
     lane->program = NULL;
     list_remove(&lane->link);
     list_add(&program->server->orphans, &lane->link);
-    lane_advance(lane);
+    /* Not advanced yet, because it may have to follow the other lanes. */
+    lane_stall(lane);
   }
 }
 

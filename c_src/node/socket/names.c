@@ -79,13 +79,26 @@ count_name_bytes(const struct program *program)
 /* The keys of an entity type are ids, and their holder gets the entity's
  * requests.  The instance's own settings arrive before its data.  Nodes up to
  * release 0.6.0 reveal the kind only through a part, which may come later. */
-static bool
-has_entity_ids(const struct server *server, const struct instance *instance)
+bool
+names_are_entity_ids(const struct server *server,
+                     const struct instance *instance)
 {
   return instance_is_typed(instance) && instance_is_unique(instance) &&
          (instance_settings(instance)->content == SETTINGS_ENTITIES ||
           declared_of(server->config.commands, instance).kind ==
             DECLARED_ENTITY_TYPE);
+}
+
+bool
+names_have_supervisor(const struct server *server,
+                      const struct instance *instance)
+{
+  char name[PARTS_NAME_BYTES + sizeof PARTS_PROCESSES];
+  (void)snprintf(name, sizeof name, "%s" PARTS_PROCESSES,
+                 instance_name(instance));
+  const struct instance *const part =
+    names_instance(server, term_slice(name, strlen(name)));
+  return part != NULL && instance_kind(part) == INSTANCE_CHILDREN;
 }
 
 static void
@@ -105,7 +118,7 @@ void
 server_review_names(struct server *server)
 {
   for (size_t i = 0; i < server->config.instances_count; i++) {
-    if (has_entity_ids(server, server->config.instances[i])) {
+    if (names_are_entity_ids(server, server->config.instances[i])) {
       drop_holders(server, server->config.instances[i]);
     }
   }
@@ -134,7 +147,7 @@ names_claim(struct program *program, struct instance *instance,
   struct holt_replica *const replica = instance_edit(instance);
   const struct holt_time now = instance_now(instance);
   struct holt_view view;
-  if (has_entity_ids(program->server, instance)) {
+  if (names_are_entity_ids(program->server, instance)) {
     return HOLT_ERR_POLICY;
   }
   if (row.value_size > instance_value_bytes_max(instance)) {

@@ -29,6 +29,7 @@ struct delivery {
   struct term_slice group;
   struct term_slice message;
   uint32_t sender;
+  struct program *program; /* The sender, or NULL. */
   size_t members;
   size_t queued; /* The longest queue on the way. */
   struct multi_call *call;
@@ -95,8 +96,12 @@ send_to_publisher(const struct delivery *delivery, struct dist_peer *peer,
       term_slice(terms.data, head), delivery->group, delivery->message,
       term_slice(terms.data + head, terms.size - head)
     };
-    (void)dist_send_to_name(peer, delivery->sender, publisher, parts,
-                            is_relayed ? 4 : 3);
+    const size_t count = is_relayed ? 4 : 3;
+    if (delivery->program == NULL ||
+        !fences_hold_publish(delivery->program, peer, publisher, parts,
+                             count)) {
+      (void)dist_send_to_name(peer, delivery->sender, publisher, parts, count);
+    }
   }
   term_writer_deinit(&terms);
 }
@@ -146,8 +151,12 @@ measure_member(void *user, const struct holt_member *member, bool own,
   struct delivery *const delivery = user;
   const struct dist_peer *const peer = own ? NULL : way_to(delivery, member);
   delivery->members += count;
-  if (peer != NULL && dist_peer_queued(peer) > delivery->queued) {
-    delivery->queued = dist_peer_queued(peer);
+  const size_t queued =
+    peer != NULL
+      ? dist_peer_queued(peer) + fences_held_bytes(delivery->program, peer)
+      : 0;
+  if (queued > delivery->queued) {
+    delivery->queued = queued;
   }
 }
 
@@ -181,7 +190,8 @@ publish_request(struct program *program, const struct request *request)
                                .key = &key,
                                .group = group,
                                .message = request->value,
-                               .sender = program->id };
+                               .sender = program->id,
+                               .program = program };
   holt_replica_spread(replica, group.bytes, group.size, measure_member,
                       &delivery);
   if (route_admit(program, request, delivery.queued)) {

@@ -3,7 +3,8 @@
  * or restarting, an entity or a singleton.
  *
  * Such a key has no node of its own.  So all relays are asked, and a frozen one
- * delays nothing.  The first that expects a process gets the request. */
+ * delays nothing.  The first that expects a process gets the request.  If all
+ * are frozen, the daemon's replica of a plain registry decides. */
 #include "socket/lane.h"
 
 /* A node without the child's supervisor does not know the key, so the first
@@ -29,6 +30,12 @@ ask_relay(void *user, struct relay *relay, struct term_slice instance)
   if (relay->state != RELAY_PRESENT || !relay->serves_trips ||
       dist_peer_queued(relay->peer) > CONGESTED_BYTES) {
     return;
+  }
+  if (relay->asked_ms == 0) {
+    relay->asked_ms = uv_now(server->config.loop);
+  }
+  if (errand->question.frozen_ms < relay->asked_ms + FROZEN_MS) {
+    errand->question.frozen_ms = relay->asked_ms + FROZEN_MS;
   }
   term_writer_init(&message, &server->mem, 0);
   term_put_tuple(&message, 6);
@@ -56,6 +63,10 @@ question_verdict(struct errand *errand)
     catalog_add(&server->catalog, &question->entry,
                 question_key(++server->last_question));
     relays_each(server, errand->instance, ask_relay, errand);
+  }
+  if (now_ms >= question->frozen_ms && !errand->is_owned &&
+      !names_have_supervisor(server, errand->instance)) {
+    return VERDICT_NOT_FOUND;
   }
   if (question->unanswered > 0 && now_ms < question->due_ms) {
     return VERDICT_OPEN;
@@ -100,6 +111,7 @@ questions_take_answer(struct server *server, const struct dist_message *message)
     list_thing(entry, struct errand, question.entry);
   struct question *const question = &errand->question;
   const enum verdict verdict = read_verdict(&reader);
+  question->frozen_ms = UINT64_MAX;
   question->unanswered -= question->unanswered > 0 ? 1 : 0;
   if (verdict == VERDICT_EXPECTED) {
     question->verdict = verdict;

@@ -177,7 +177,16 @@ relays_note_heard(struct server *server, const struct dist_peer *peer)
   struct relay *const relay = find(server, peer);
   if (relay != NULL) {
     relay->heard_ms = uv_now(server->config.loop);
+    relay->asked_ms = 0;
   }
+}
+
+bool
+relays_have_backlog(const struct server *server, const struct dist_peer *peer)
+{
+  const struct relay *const relay = find(server, peer);
+  return relay != NULL && (relay->state == RELAY_PROBED ||
+                           dist_peer_queued(peer) > CONGESTED_BYTES);
 }
 
 void
@@ -185,7 +194,7 @@ relay_silent(struct server *server, const struct dist_peer *peer)
 {
   struct relay *const relay = find(server, peer);
   if (relay != NULL) {
-    trips_abandon(relay, "has fallen silent");
+    trips_leave_silent(relay);
   }
 }
 

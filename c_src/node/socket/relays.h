@@ -19,6 +19,7 @@ struct relay {
   bool serves_trips;    /* It is of release 0.10.0 or later. */
   struct list trips;
   uint64_t heard_ms; /* Its latest report or answer to a question. */
+  uint64_t asked_ms; /* The first question since then, or 0. */
   uint64_t probed_ms;
   struct term_writer pid; /* If it is present. */
 };
@@ -50,6 +51,11 @@ void relays_each(struct server *server, const struct instance *instance,
                  relays_visit_fn visit, void *user);
 
 void relays_note_heard(struct server *server, const struct dist_peer *peer);
+
+/* Returns whether a node is not reading, or has yet to answer the probe.
+ * Accepts NULL. */
+bool relays_have_backlog(const struct server *server,
+                         const struct dist_peer *peer);
 
 /* Returns the node of the program's pin, or NULL.  Accepts a NULL program. */
 const struct dist_peer *relays_pinned(const struct program *program,
@@ -87,5 +93,8 @@ void trips_refuse_after(struct relay *relay, uint64_t last);
 
 /* Ends the trips of a lost relay.  why follows its name in the log. */
 void trips_abandon(struct relay *relay, const char *why);
+
+/* Ends those of a silent relay, unless outages.c keeps them. */
+void trips_leave_silent(struct relay *relay);
 
 #endif /* HOLT_NODE_SOCKET_RELAYS_H */

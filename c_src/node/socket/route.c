@@ -223,9 +223,8 @@ route_directly(struct program *program, const struct request *request)
   term_writer_deinit(&pid);
 }
 
-/* Returns the connection to the node of a pid or of {Name, Node}, or NULL. */
-static struct dist_peer *
-peer_of(const struct server *server, struct term_slice to)
+struct dist_peer *
+route_peer_of(const struct server *server, struct term_slice to)
 {
   struct holt_etf_reader reader = term_reader(to);
   struct term_slice name;
@@ -250,7 +249,7 @@ route_message(struct server *server, struct term_slice to,
   if (to.size == 0 || !term_is_pid(to, &pid)) {
     return false;
   }
-  struct dist_peer *const peer = peer_of(server, to);
+  struct dist_peer *const peer = route_peer_of(server, to);
   route_signal(server, peer, &control);
   return peer != NULL || dist_owns(server->config.dist, &pid);
 }
@@ -261,7 +260,7 @@ route_is_congested(const struct server *server, struct term_slice to)
   if (to.size == 0) {
     return false;
   }
-  const struct dist_peer *const peer = peer_of(server, to);
+  const struct dist_peer *const peer = route_peer_of(server, to);
   const struct program *const program = program_by_pid(server, to);
   return (peer != NULL && dist_peer_queued(peer) > CONGESTED_BYTES) ||
          (program != NULL && program->connection.out.size > CONGESTED_BYTES);
@@ -298,6 +297,10 @@ route_reply(struct program *program, const struct request *request)
     return;
   }
   if (!find_way(program, request, pid.node, &destination)) {
+    return;
+  }
+  if (destination.peer != NULL && signals_hold_reply(program, request)) {
+    program_ok(program, request->id);
     return;
   }
   const int rv = destination.peer == NULL

@@ -145,9 +145,10 @@ on_frame(struct connection *connection, struct term_slice frame)
  * Events of dist */
 
 bool
-server_knows_process(const struct server *server, uint32_t id)
+server_knows_process(struct server *server, uint32_t id)
 {
-  return id == SERVER_PUBLISHER || program_by_id(server, id) != NULL;
+  return id == SERVER_PUBLISHER || program_by_id(server, id) != NULL ||
+         lanes_exist(server, id);
 }
 
 void
@@ -157,6 +158,7 @@ server_message(struct server *server, const struct dist_message *message)
     publish_message(server, message);
   } else if (message->id != SERVER_PUBLISHER ||
              !(trips_take_report(server, message) ||
+               trips_take_waiting(server, message) ||
                questions_take_answer(server, message) ||
                relay_take_answer(server, message))) {
     route_deliver(server, message->id, message->payload);
@@ -173,6 +175,8 @@ server_signal(struct server *server, struct dist_peer *peer, uint32_t id,
   } else if (id == SERVER_PUBLISHER && control->op == CONTROL_MONITOR_EXIT) {
     ties_relay_exited(server, peer, control->reason);
     relay_exited(server, peer);
+  } else if (lanes_exist(server, id)) {
+    signals_refuse_tie(server, id, peer, control);
   }
 }
 
@@ -181,6 +185,7 @@ server_peer_down(struct server *server, const struct dist_peer *peer)
 {
   ties_peer_down(server, peer);
   pending_forget(server, peer);
+  outages_peer_down(server, peer);
   relay_forget(server, peer);
 }
 
@@ -188,6 +193,7 @@ void
 server_peer_silent(struct server *server, const struct dist_peer *peer)
 {
   ties_peer_silent(server, peer);
+  outages_peer_silent(server, peer);
   relay_silent(server, peer);
 }
 

@@ -6,7 +6,7 @@
  *     request.c     decoding frames
  *     program.c     a connection: output, limits and exit
  *     stall.c       dropping programs that have stopped reading
- *     lane.h        the order of the requests to one target, in four files
+ *     lane.h        the order of the requests to one target, in several files
  *     async.c       the timeouts of calls that a program does not wait for
  *     route.c       sending, calling and replying
  *     relay.c       the same through a BEAM member of an older release
@@ -70,7 +70,7 @@ const struct server_counters *server_counters(const struct server *server);
 
 /* Handlers of dist. */
 bool server_knows_name(struct term_slice name);
-bool server_knows_process(const struct server *server, uint32_t id);
+bool server_knows_process(struct server *server, uint32_t id);
 void server_message(struct server *server, const struct dist_message *message);
 void server_signal(struct server *server, struct dist_peer *peer, uint32_t id,
                    const struct control *control);

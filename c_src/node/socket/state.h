@@ -49,6 +49,8 @@ struct server {
   struct list orphans; /* The lanes of programs that have exited. */
   struct list stalled; /* Lanes that wait for the retry timer. */
   size_t lane_bytes;
+  bool has_fences; /* A stalled lane waits for the report of another. */
+  uint64_t last_errand;
   uint64_t last_trip;
   uint64_t last_question;
   struct list pending;
@@ -165,11 +167,15 @@ void route_reply(struct program *program, const struct request *request);
 bool route_message(struct server *server, struct term_slice to,
                    struct term_slice message);
 
+/* Returns the connection to the node of a pid or of {Name, Node}, or NULL. */
+struct dist_peer *route_peer_of(const struct server *server,
+                                struct term_slice to);
+
 /* Accepts any term, and an empty one. */
 bool route_is_congested(const struct server *server, struct term_slice to);
 
 /*--------------------------------------------------------------------
- * lanes.c, trips.c and questions.c; see lane.h */
+ * The files of lane.h */
 
 /* Serves SEND, CALL and ENTITY. */
 void lanes_request(struct program *program, const struct request *request);
@@ -179,6 +185,32 @@ void lanes_cancel(struct program *program, uint32_t id);
 
 /* The messages that the daemon has accepted stay in their lanes. */
 void lanes_release(struct program *program);
+
+/* Returns whether a program, which may have exited, has a lane. */
+bool lanes_exist(struct server *server, uint32_t program);
+
+/* Call these before the node's relay is given up. */
+void outages_peer_silent(struct server *server, const struct dist_peer *peer);
+void outages_peer_down(struct server *server, const struct dist_peer *peer);
+
+/* Returns whether the daemon has taken a reply, to send it after the program's
+ * earlier messages to the caller. */
+bool signals_hold_reply(struct program *program, const struct request *request);
+
+/* Sends an EXIT or a MONITOR_EXIT of a program in the same order. */
+void signals_send_exit(struct server *server, uint32_t program,
+                       struct dist_peer *peer, const struct control *control);
+
+/* Answers a LINK or a MONITOR to an exited program with noproc, likewise. */
+void signals_refuse_tie(struct server *server, uint32_t program,
+                        struct dist_peer *peer, const struct control *control);
+
+/* Returns whether the daemon has taken a message to a node's publisher, to send
+ * it after the program's earlier messages to that node. */
+bool fences_hold_publish(struct program *program, const struct dist_peer *peer,
+                         const char *publisher, const struct term_slice *parts,
+                         size_t count);
+size_t fences_held_bytes(struct program *program, const struct dist_peer *peer);
 
 /* Frees all lanes, once no relay is left. */
 void lanes_stop(struct server *server);
@@ -190,6 +222,8 @@ void trips_begin_message(struct term_writer *message,
 /* Return whether the message is of their kind. */
 bool trips_take_report(struct server *server,
                        const struct dist_message *message);
+bool trips_take_waiting(struct server *server,
+                        const struct dist_message *message);
 bool questions_take_answer(struct server *server,
                            const struct dist_message *message);
 
@@ -294,6 +328,13 @@ void ties_release(struct program *program);
 /* Returns the instance of this exact name, or NULL. */
 struct instance *names_instance(const struct server *server,
                                 struct term_slice name);
+
+bool names_are_entity_ids(const struct server *server,
+                          const struct instance *instance);
+
+/* Returns whether this is a names instance, and not a plain registry. */
+bool names_have_supervisor(const struct server *server,
+                           const struct instance *instance);
 
 /* Makes a canonical key; holt_key_deinit() follows in any case. */
 int names_key(struct holt_key *key, struct instance *instance,

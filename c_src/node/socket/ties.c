@@ -276,7 +276,8 @@ notify(const struct tie *tie, const char *reason)
     .ref = tie->key,
     .reason = as_atom(atom, reason),
   };
-  route_signal(tie->program->server, tie->peer, &control);
+  signals_send_exit(tie->program->server, tie->program->id, tie->peer,
+                    &control);
 }
 
 void

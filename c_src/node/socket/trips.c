@@ -5,9 +5,6 @@
 #include "base/log.h"
 #include "socket/lane.h"
 
-/* A message waits so long for its target, as that of a process does. */
-#define MESSAGE_MS 60000u
-
 static struct catalog_key
 trip_key(uint64_t number)
 {
@@ -199,6 +196,7 @@ take_back(struct lane *lane, uint64_t first)
   if (first <= lane->trip.last) {
     lane->trip.last = first - 1;
   }
+  signals_go_ahead(lane);
   lane->trip.is_refused = true;
   lane->is_paused = true;
   lane_stall(lane);
@@ -218,6 +216,42 @@ forget_up_to(struct lane *lane, uint64_t last)
   return messages;
 }
 
+/* Returns NULL if the trip has ended. */
+static struct lane *
+hear_of(struct server *server, const struct dist_peer *peer, uint64_t number)
+{
+  relays_note_heard(server, peer);
+  struct catalog_entry *const entry =
+    catalog_find(&server->catalog, trip_key(number));
+  struct lane *const lane =
+    entry != NULL ? list_thing(entry, struct lane, trip.entry) : NULL;
+  if (lane == NULL || lane->trip.relay->peer != peer) {
+    return NULL;
+  }
+  lane->trip.is_kept = false;
+  return lane;
+}
+
+/* {holt_trip_waits, Trip} */
+bool
+trips_take_waiting(struct server *server, const struct dist_message *message)
+{
+  struct holt_etf_reader reader = term_reader(message->payload);
+  uint64_t number = 0;
+  if (!term_read_tuple(&reader, 2) ||
+      !term_read_atom_is(&reader, "holt_trip_waits") ||
+      !term_read_uint(&reader, &number)) {
+    return false;
+  }
+  struct lane *const lane = hear_of(server, message->peer, number);
+  if (lane != NULL) {
+    lane->trip.is_waiting = true;
+    signals_go_ahead(lane);
+    lane_advance(lane);
+  }
+  return true;
+}
+
 /* {holt_trip, Trip, Taken, Delivered, Refused} */
 bool
 trips_take_report(struct server *server, const struct dist_message *message)
@@ -234,13 +268,14 @@ trips_take_report(struct server *server, const struct dist_message *message)
       !term_read_uint(&reader, &refused) || delivered > taken) {
     return false;
   }
-  relays_note_heard(server, message->peer);
-  struct catalog_entry *const entry =
-    catalog_find(&server->catalog, trip_key(number));
-  struct lane *const lane =
-    entry != NULL ? list_thing(entry, struct lane, trip.entry) : NULL;
-  if (lane == NULL || lane->trip.relay->peer != message->peer) {
+  struct lane *const lane = hear_of(server, message->peer, number);
+  if (lane == NULL) {
     return true;
+  }
+  /* Only another `hurry' shows whether it waits again. */
+  if (lane->trip.is_waiting) {
+    lane->trip.is_waiting = false;
+    lane->trip.is_hurried = false;
   }
   (void)forget_up_to(lane, taken);
   if (refused != 0) {
@@ -250,6 +285,7 @@ trips_take_report(struct server *server, const struct dist_message *message)
     end(lane);
   }
   lane_advance(lane);
+  lanes_retry_fences(server);
   return true;
 }
 
@@ -270,17 +306,34 @@ trips_refuse_after(struct relay *relay, uint64_t last)
  * among them are ended by ties.c.  The lanes go on in the next round, when
  * the instances have learned of the loss too. */
 void
-trips_abandon(struct relay *relay, const char *why)
+trip_abandon(struct lane *lane, const char *why)
 {
   char text[LOG_LINE_BYTES_MAX];
   (void)snprintf(text, sizeof text, "the relay on %s %s",
-                 dist_peer_node(relay->peer), why);
+                 dist_peer_node(lane->trip.relay->peer), why);
+  lane_log_loss(lane, forget_up_to(lane, UINT64_MAX), text);
+  end(lane);
+  lane->is_paused = true;
+  lane_stall(lane);
+}
+
+void
+trips_abandon(struct relay *relay, const char *why)
+{
+  list_each(link, &relay->trips)
+  {
+    trip_abandon(list_thing(link, struct lane, trip.link), why);
+  }
+}
+
+void
+trips_leave_silent(struct relay *relay)
+{
   list_each(link, &relay->trips)
   {
     struct lane *const lane = list_thing(link, struct lane, trip.link);
-    lane_log_loss(lane, forget_up_to(lane, UINT64_MAX), text);
-    end(lane);
-    lane->is_paused = true;
-    lane_stall(lane);
+    if (!lane->trip.is_kept) {
+      trip_abandon(lane, "has fallen silent");
+    }
   }
 }

@@ -15,7 +15,7 @@
 -define(MIB, (1 bsl 20)).
 -define(WAIT_MS, 50000).
 
-all() -> [in_a_cluster | holt_ct:extended([at_the_limits, beside_a_silent_node])].
+all() -> [in_a_cluster | holt_ct:extended([at_the_limits, beside_a_silent_node, in_an_outage])].
 
 init_per_suite(Config) -> holt_ct_daemon:init_suite(holt_ct_daemon:init_case(?R, Config)).
 end_per_suite(_Config) -> ok.
@@ -28,12 +28,17 @@ in_a_cluster(Config) ->
         fun values_and_texts/2,
         fun async_calls_end_once/2,
         fun no_way_overtakes_a_cast/2,
+        fun a_local_name_and_a_group_follow_a_cast/2,
+        fun a_reply_follows_a_cast/2,
+        fun an_exit_follows_the_casts/2,
+        fun a_start_gets_its_reply/2,
         fun only_a_blocking_call_fails_in_backoff/2,
         fun a_blocking_call_waits_for_one_start/2,
         fun a_cast_reaches_a_child_that_waits_to_reply/2,
         fun the_guide_has_an_event_loop/2,
         fun a_frozen_node_delays_no_other/2,
         fun a_key_without_a_holder_needs_no_frozen_node/2,
+        fun frozen_nodes_leave_a_key_unknown/2,
         fun refused_casts_outlast_their_program/2,
         fun a_lost_daemon_ends_all_calls/2
     ]).
@@ -42,11 +47,16 @@ at_the_limits(Config) ->
     play(Config, [
         fun open_calls_have_a_bound/2,
         fun waiting_casts_have_a_bound/2,
+        fun backlogs_leave_room/2,
+        fun a_frozen_node_leaves_room/2,
         fun unread_replies_have_a_bound/2
     ]).
 
 beside_a_silent_node(Config) ->
     play(Config, [fun a_silent_node_ends_async_calls/2]).
+
+in_an_outage(Config) ->
+    play(Config, [fun casts_outlast_a_disconnection/2, fun casts_outlast_a_silence/2]).
 
 play(Config, Steps) ->
     #{path := Path} = World = holt_ct_session:start_cluster(2, #{}, Config),
@@ -171,6 +181,69 @@ no_way_overtakes_a_cast(#{nodes := [A | _]} = World, C) ->
     ok = call(A, sys, resume, [holt_relay]),
     ?assertMatch({ok, [1, 2, 3, 4, 5, 6, 7, 8], _}, run(C, call, null, Pid, log)).
 
+a_local_name_and_a_group_follow_a_cast(#{nodes := [A | _]} = World, C) ->
+    Pid = start(World, A, member),
+    true = call(A, erlang, register, [member, Pid]),
+    ok = call(A, holt_names, join, [named, room, Pid]),
+    holt_ct:wait_until(fun() -> element(3, run(C, publish, named, room, 0)) =:= 1 end),
+    holt_ct:await_equal([0], fun() -> log(A, member) end),
+    Ways = [{send, null, {member, A}}, {publish, named, room}],
+    Play = fun({F, Instance, To}, Log) ->
+        Numbers = lists:seq(length(Log), length(Log) + 99),
+        [{?OK, ?OK} = {run(C, cast, ?R, member, -N), run(C, F, Instance, To, N)} || N <- Numbers],
+        holt_ct:await_equal(length(Log) + 200, fun() -> length(log(A, member)) end),
+        Next = log(A, member),
+        Place = maps:from_list([{N, I} || {I, N} <- lists:enumerate(Next)]),
+        ?assertEqual([], [{F, N} || N <- Numbers, map_get(N, Place) < map_get(-N, Place)]),
+        Next
+    end,
+    lists:foldl(Play, [0], Ways).
+
+a_reply_follows_a_cast(#{nodes := [A | _]} = World, C) ->
+    Pid = start(World, A, asker),
+    {ok, _, Call} = run(C, call_async, ?R, asker, call_back),
+    {call, ping, _} = next(C),
+    ok = call(A, sys, suspend, [holt_relay]),
+    ?OK = run(C, cast, ?R, asker, 1),
+    ?OK = run(C, reply, null, null, pong),
+    await_sent(C, A),
+    {current_function, {Module, _, _}} = call(A, erlang, process_info, [Pid, current_function]),
+    ?assertEqual(gen, Module),
+    ok = call(A, sys, resume, [holt_relay]),
+    ?assertEqual({reply, Call, pong}, next(C)),
+    ?assertEqual([1], log(A, asker)).
+
+%% The second watcher comes after the exit.  The third has no casts, and waits for nobody.
+an_exit_follows_the_casts(#{nodes := [A | _], path := Path} = World, _) ->
+    [start(World, A, Key) || Key <- [early, late, idle]],
+    {C, Program} = holt_ct_program:attach(Path),
+    Watch = fun(Key) -> call(A, holt, call, [holt_ct_program:via(?R, Key), {watch, Program}]) end,
+    [ok = Watch(Key) || Key <- [early, idle]],
+    await_sent(C, A),
+    ok = call(A, sys, suspend, [holt_relay]),
+    [?OK = run(C, cast, ?R, Key, N) || Key <- [early, late], N <- [1, 2]],
+    ?OK = run(C, close),
+    holt_ct:await_equal([normal], fun() -> log(A, idle) end),
+    [ok = Watch(Key) || Key <- [late, idle]],
+    holt_ct:await_equal([normal, noproc], fun() -> log(A, idle) end),
+    ok = call(A, sys, resume, [holt_relay]),
+    holt_ct:await_equal([1, 2, normal], fun() -> log(A, early) end),
+    holt_ct:await_equal([1, 2, noproc], fun() -> log(A, late) end),
+    holt_ct_program:stop(C).
+
+%% The cast waits for the start, and the start for the reply.
+a_start_gets_its_reply(#{nodes := [A | _] = Nodes, path := Path} = World, _) ->
+    {C, Program} = holt_ct_program:attach(Path),
+    take_down(World, A, curious),
+    holt_ct_session:fail_starts(Nodes, curious, {call, Program}),
+    {call, may_fail, _} = next(C),
+    holt_ct:wait_until(fun() -> element(1, run(C, whereis, ?R, curious)) =:= ok end),
+    ?OK = run(C, cast, ?R, curious, 1),
+    ?OK = run(C, reply, null, null, false),
+    ?assertMatch({ok, [1], _}, run(C, call, ?R, curious, log)),
+    bring_up(Nodes, curious),
+    holt_ct_program:stop(C).
+
 only_a_blocking_call_fails_in_backoff(#{nodes := [A | _] = Nodes} = World, C) ->
     take_down(World, A, fragile),
     expect(not_found, "no process", run(C, call, ?R, fragile, 0)),
@@ -245,6 +318,15 @@ a_key_without_a_holder_needs_no_frozen_node(#{nodes := Nodes, daemon := Daemon},
     end,
     lists:foreach(Play, Nodes).
 
+%% The timeout ends before the daemon takes the nodes for silent.
+frozen_nodes_leave_a_key_unknown(#{nodes := Nodes, daemon := Daemon}, C) ->
+    ?OK = run(C, set_timeout, null, null, null, 5000),
+    [ok = holt_test:freeze(Node) || Node <- Nodes],
+    Results = [run(C, F, ?R, nobody, 1) || F <- [cast, call, send]],
+    [ok = holt_test:thaw(Node) || Node <- Nodes],
+    [expect(not_found, "no process", Result) || Result <- Results],
+    [holt_ct_daemon:members(Nodes, Instance, [Daemon]) || Instance <- [?R, named]].
+
 refused_casts_outlast_their_program(#{nodes := [A | _] = Nodes} = World, C) ->
     take_down(World, A, patient),
     [?OK = run(C, cast, ?R, patient, N) || N <- lists:seq(1, 50)],
@@ -312,6 +394,63 @@ waiting_casts_have_a_bound(#{nodes := [A | _] = Nodes} = World, C) ->
     bring_up(Nodes, full),
     holt_ct:await(A, fun() -> length(holt:call(holt_ct_program:via(?R, full), log)) =:= 16 end).
 
+%% These lanes would hold more than the program may.
+backlogs_leave_room(#{nodes := [A | _] = Nodes} = World, C) ->
+    _ = start(World, A, spared),
+    Keys = [{down, N} || N <- lists:seq(1, 5)],
+    [take_down(World, A, Key) || Key <- Keys],
+    Counts = fill(C, Keys),
+    ?assertMatch({ok, 1, _}, run(C, call, ?R, spared, 1)),
+    [bring_up(Nodes, Key) || Key <- Keys],
+    await_counts(A, Keys, Counts).
+
+a_frozen_node_leaves_room(#{nodes := [A, B]} = World, C) ->
+    _ = start(World, A, awake),
+    Keys = start_plain(World, B, frozen, 6),
+    ok = holt_test:freeze(B),
+    Counts = fill(C, Keys),
+    ?assertMatch({ok, _, 32}, run(C, many_casts, ?R, awake, <<0:?MIB/unit:8>>, 32)),
+    ok = holt_test:thaw(B),
+    ?assert(lists:sum(Counts) < 32, Counts),
+    await_counts(B, Keys, Counts).
+
+%% No relay has answered the new daemon, so none of the casts is on the wire.
+casts_outlast_a_disconnection(#{nodes := [_, B] = Nodes, config := Config} = World, _) ->
+    [Key] = start_plain(World, B, cut, 1),
+    Path = holt_ct_program:socket_path(),
+    Daemon = holt_ct_program:start_daemon(Config, Path, Nodes, ["--no-vote"]),
+    {C, _} = holt_ct_program:attach(Path),
+    holt_ct:wait_until(fun() -> element(1, run(C, whereis, ?R, Key)) =:= ok end),
+    [ok = call(Node, sys, suspend, [holt_relay]) || Node <- Nodes],
+    [?OK = run(C, cast, ?R, Key, N) || N <- lists:seq(1, 50)],
+    [call(Node, erlang, disconnect_node, [holt_test_daemon:node_of(Daemon)]) || Node <- Nodes],
+    [ok = call(Node, sys, resume, [holt_relay]) || Node <- Nodes],
+    holt_ct:await_equal(lists:seq(1, 50), fun() -> log(B, Key) end),
+    holt_ct_program:stop(C),
+    holt_daemon:stop(Daemon).
+
+%% The new daemon has yet to find the node's relay, so it keeps the casts.
+casts_outlast_a_silence(#{nodes := [_, B] = Nodes, config := Config} = World, Old) ->
+    [Kept, Sent] = start_plain(World, B, silent, 2),
+    Path = holt_ct_program:socket_path(),
+    Daemon = holt_ct_program:start_daemon(Config, Path, Nodes, ["--no-vote"]),
+    {New, _} = holt_ct_program:attach(Path),
+    holt_ct:wait_until(fun() -> element(1, run(New, whereis, ?R, Kept)) =:= ok end),
+    ?OK = run(Old, call, ?R, Sent, log),
+    ok = holt_test:freeze(B),
+    Ways = [{New, Kept}, {Old, Sent}],
+    [?OK = run(C, cast, ?R, Key, N) || {C, Key} <- Ways, N <- lists:seq(1, 50)],
+    [
+        holt_ct:wait_until(fun() -> element(1, run(C, whereis, ?R, Key)) =:= not_found end)
+     || {C, Key} <- Ways
+    ],
+    [expect(not_found, "no process", run(C, cast, ?R, Key, 0)) || {C, Key} <- Ways],
+    ?OK = run(New, close),
+    ok = holt_test:thaw(B),
+    [holt_ct:await_equal(lists:seq(1, 50), fun() -> log(B, Key) end) || {_, Key} <- Ways],
+    holt_ct_program:stop(New),
+    holt_daemon:stop(Daemon).
+
 %% The replies would take 2 GiB.
 unread_replies_have_a_bound(#{nodes := [A | _], daemon := Daemon, path := Path} = World, C) ->
     _ = start(World, A, large),
@@ -349,6 +488,35 @@ take_down(#{nodes := Nodes, daemon := Daemon} = World, Node, Key) ->
     Child = fun() -> lists:keyfind(Key, 1, holt_supervisor:which_children(workers)) end,
     [holt_ct:await(Each, fun() -> element(2, Child()) =:= restarting end) || Each <- Nodes],
     holt_ct_daemon:await_answer(Node, Daemon, {whereis, ?R, Key}, undefined).
+
+%% Starts processes that no supervisor replaces.
+start_plain(#{daemon := Daemon}, Node, Tag, Count) ->
+    Start = fun(Key) ->
+        Arguments = [holt_ct_program:via(?R, Key), holt_ct_session, {Key, 0}, []],
+        {ok, Pid} = call(Node, gen_server, start, Arguments),
+        ok = holt_ct_daemon:await_answer(Node, Daemon, {whereis, ?R, Key}, Pid),
+        Key
+    end,
+    [Start({Tag, N}) || N <- lists:seq(1, Count)].
+
+%% Casts to each key until it is refused, and returns the counts.
+fill(C, Keys) ->
+    ?OK = run(C, set_timeout, null, null, null, 500),
+    Counts = [element(3, run(C, many_casts, ?R, Key, <<0:?MIB/unit:8>>, 100)) || Key <- Keys],
+    ?OK = run(C, set_timeout, null, null, null, 5000),
+    Counts.
+
+%% A cast that has timed out may arrive too.
+await_counts(Node, Keys, Counts) ->
+    [
+        holt_ct:await(Node, fun() -> length(holt:call(holt_ct_program:via(?R, Key), log)) >= N end)
+     || {Key, N} <- lists:zip(Keys, Counts)
+    ].
+
+%% What the daemon has sent to a node before this monitor has arrived.
+await_sent(C, Node) ->
+    {ok, _, Id} = run(C, monitor, null, {nobody, Node}),
+    {ok, {down, noproc, nobody}, Id} = run(C, next).
 
 callers(Nodes) ->
     [Pid || Node <- Nodes, Pid <- call(Node, holt_ct_program, callers, [])].

@@ -82,6 +82,7 @@ log(Node, Key) ->
     call(Node, holt, call, [via(Key), log, ?WAIT_MS]).
 
 %% @doc Has the starts of a child fail or succeed.  After `ask', they wait for one of those two.
+%% After `{call, Server}', that server decides.
 fail_starts(Nodes, Key, DoFail) ->
     [ok = call(Node, persistent_term, put, [{?MODULE, Key}, DoFail]) || Node <- Nodes],
     ok.
@@ -101,6 +102,8 @@ await_outcome(Key) ->
             ask ->
                 put(is_asking, true),
                 again;
+            {call, Server} ->
+                gen_server:call(Server, may_fail, ?WAIT_MS);
             DoFail ->
                 DoFail
         end
@@ -132,6 +135,9 @@ handle_call(kept, _From, #{kept := Term} = State) ->
     {reply, Term, State};
 handle_call({register, Key}, _From, State) ->
     {reply, holt_registry:register_name({sessions, Key}, self()), State};
+handle_call({watch, Pid}, _From, State) ->
+    _ = monitor(process, Pid),
+    {reply, ok, State};
 handle_call({stop, Reason}, _From, State) ->
     {stop, Reason, State};
 handle_call({holt, begin_handoff}, _From, #{log := Log} = State) ->
@@ -146,4 +152,5 @@ handle_cast(Entry, #{log := Log} = State) ->
     {noreply, State#{log := [Entry | Log]}}.
 
 handle_info({holt, die}, State) -> {stop, shutdown, State};
+handle_info({'DOWN', _, process, _, Reason}, State) -> handle_cast(Reason, State);
 handle_info(Message, State) -> handle_cast(Message, State).

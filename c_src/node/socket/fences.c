@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps a request whose receivers the daemon does not know behind the program's
+ * earlier messages to their node.
+ *
+ * A request to {Name, Node} waits in its own lane.  So does its program, and
+ * thus no later request overtakes it.  A published message waits in a lane for
+ * the node, and its program goes on.  That errand has the node as its key, and
+ * the publisher's name in the place of the instance.
+ *
+ * Neither waits for a target that is not running, or for a frozen node. */
+#include <string.h>
+
+#include "socket/lane.h"
+
+/* Returns the lane's oldest errand if it is on its way to a running process. */
+static const struct errand *
+first_to(const struct lane *lane, const struct dist_peer *peer)
+{
+  const struct list *const errands =
+    list_is_empty(&lane->sent) ? &lane->waiting : &lane->sent;
+  const bool is_stuck = lane->trip.relay != NULL &&
+                        (lane->trip.is_waiting || lane->trip.is_refused);
+  return lane->home == peer && lane->has_had_message && !is_stuck &&
+             !list_is_empty(errands)
+           ? errand_at(errands->next)
+           : NULL;
+}
+
+/* Returns whether an errand of a lower serial has to arrive first. */
+static bool
+is_fenced(struct server *server, struct list *lanes, uint32_t program,
+          const struct dist_peer *peer, uint64_t serial)
+{
+  bool has_earlier = false;
+  list_each(link, lanes)
+  {
+    struct lane *const lane = list_thing(link, struct lane, link);
+    const struct errand *const first =
+      lane->program_id == program ? first_to(lane, peer) : NULL;
+    if (first == NULL || first->serial >= serial) {
+      continue;
+    }
+    if (lane->trip.relay != NULL) {
+      trip_hurry(lane);
+    }
+    if (uv_now(server->config.loop) - first->came_ms >= FROZEN_MS) {
+      return false;
+    }
+    has_earlier = true;
+  }
+  server->has_fences |= has_earlier;
+  return has_earlier;
+}
+
+/* Returns the node whose lanes a request has to follow, or NULL. */
+static struct dist_peer *
+fenced_node(const struct server *server, const struct request *request)
+{
+  struct term_pid pid;
+  if (request->op == SOCKET_PUBLISH) {
+    return dist_peer_by_node(server->config.dist, request->key.bytes,
+                             request->key.size);
+  }
+  return request->id != 0 && !request->is_async &&
+             !term_is_pid(request->key, &pid)
+           ? route_peer_of(server, request->key)
+           : NULL;
+}
+
+bool
+fence_stops(struct program *program, const struct request *request)
+{
+  const struct dist_peer *const peer =
+    list_is_empty(&program->lanes) ? NULL
+                                   : fenced_node(program->server, request);
+  return peer != NULL && is_fenced(program->server, &program->lanes,
+                                   program->id, peer, UINT64_MAX);
+}
+
+bool
+fence_holds(const struct errand *errand)
+{
+  const struct lane *const lane = errand->lane;
+  struct list *const lanes =
+    lane->program != NULL ? &lane->program->lanes : &lane->server->orphans;
+  const struct dist_peer *const peer =
+    fenced_node(lane->server, &errand->request);
+  return peer != NULL &&
+         is_fenced(lane->server, lanes, lane->program_id, peer, errand->serial);
+}
+
+size_t
+fences_held_bytes(struct program *program, const struct dist_peer *peer)
+{
+  const struct lane *const lane = lane_of_node(program, peer);
+  return lane != NULL ? lane->bytes : 0;
+}
+
+bool
+fences_hold_publish(struct program *program, const struct dist_peer *peer,
+                    const char *publisher, const struct term_slice *parts,
+                    size_t count)
+{
+  const char *const node = dist_peer_node(peer);
+  struct request request = {
+    .op = SOCKET_PUBLISH,
+    .instance = term_slice(publisher, strlen(publisher) + 1),
+    .key = term_slice(node, strlen(node)),
+  };
+  if (lane_of_node(program, peer) == NULL && !fence_stops(program, &request)) {
+    return false;
+  }
+  struct term_writer message;
+  term_writer_init(&message, &program->server->mem, 0);
+  for (size_t i = 0; i < count; i++) {
+    term_put_slice(&message, parts[i]);
+  }
+  request.value = term_writer_slice(&message);
+  const bool is_held =
+    message.error == 0 && lanes_add_publish(program, peer, &request);
+  term_writer_deinit(&message);
+  return is_held;
+}
+
+void
+fence_send_publish(struct errand *errand)
+{
+  const struct request *const request = &errand->request;
+  struct dist_peer *const peer = fenced_node(errand->lane->server, request);
+  if (peer != NULL) {
+    (void)dist_send_to_name(peer, errand->lane->program_id,
+                            (const char *)request->instance.bytes,
+                            &request->value, 1);
+  }
+  errand_free(errand);
+}
