@@ -405,9 +405,9 @@ evict(#hosting{view = Former, eviction = Last}, #hosting{view = View} = Hosting)
     Changed = [{evict, Eviction} || Eviction =/= Last],
     {Hosting#hosting{eviction = Eviction}, Changed ++ [evict_nameless || HasLostNames]}.
 
-%% Such a member keeps the entities that it took while no peer was booted.  Its boot is likely to end
-%% soon, and an eviction would cut off their tasks and deferred replies.  It shows as booting until
-%% its weight is back, which is one view after the standby has ended.
+%% Such a member keeps the entities that it took while no peer was booted.  Its boot is likely to
+%% end soon, and an eviction would cut off their tasks and deferred replies.  It shows as booting
+%% until its weight is back, which is one view after the standby has ended.
 -spec only_stands_by(hosting()) -> boolean().
 only_stands_by(#hosting{is_drained = false, view = #{own := #{is_booting := true}} = View}) ->
     #{own := #{status := Status}, rows := Rows, given_weight := Weight} = View,
