@@ -63,6 +63,8 @@ defmodule Holt.BootingTest do
     assert Enum.any?(on_old, &(&1 <= 12)) and Enum.any?(on_old, &(&1 > 12))
     assert on_old == Enum.uniq(on_old)
 
+    # The next child has to fail wherever it is placed first.
+    Lab.set(new, :topics, false)
     broken = Booting.consumer(:broken, book, {:error, :no_setting})
     last = Test.add_node(cluster, children: [])
     Lab.record_logs(last, Lab.book(last))
