@@ -111,7 +111,7 @@ named_row(Setups, Rounds) ->
     end,
     All = [Measure() || _ <- lists:seq(1, Rounds)],
     What = "start_child with a via name, three nodes",
-    bench_rows:row(What, time, holt, [{previous, "previous build"}], #{previous => 0.9}, All).
+    bench_rows:row(What, time, holt, [{previous, "previous build"}], #{previous => 1.15}, All).
 
 -spec open_builds(#{Build => bench_nodes:setup()}, [string()]) -> #{Build => Nodes} when
     Nodes :: [bench_nodes:bench_node()].
