@@ -113,9 +113,9 @@ int
 run_list(struct client *client)
 {
   static const struct pages names = { "list", "entries", json_of_entry };
-  /* Scripts rely on plain output having four columns, or five in Elixir. */
-  client->modules |= client->syntax == SYNTAX_ELIXIR;
-  client->start |= client->json || isatty(STDOUT_FILENO) != 0;
+  /* Scripts rely on their fields: four in plain output, and five otherwise. */
+  client->modules |= client->json || client->syntax == SYNTAX_ELIXIR;
+  client->start |= !client->json && isatty(STDOUT_FILENO) != 0;
   return tell_pages(client, &names);
 }
 

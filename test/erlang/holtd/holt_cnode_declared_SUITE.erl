@@ -142,7 +142,7 @@ a_child_that_is_down_is_shown(Config) ->
     await(Site, [status], "\t2 children, 1 down\n"),
     Start = "{gen_server,start_link,\\[{via,holt_registry,{reg,broken}},holt_ct_declared,0,",
     await(Site, [list, rooms, "--start"], ["\tquarantined\t.*\tgen_server\t", Start]),
-    expect(Site, [list, rooms, "--json"], 0, ["\"module\":\"gen_server\",\"start\":\"", Start]),
+    expect(Site, [list, rooms, "--json", "--start"], 0, ["\"gen_server\",\"start\":\"", Start]),
     ?assertMatch([[_, _, _, _], [_, _, _, _]], holt_ct_declared:rows(Site, [list, rooms])),
     Said = "broken is the name of a child of rooms that is quarantined. Its id is (.*)\n",
     [await(Site, [explain, Instance, broken], Said) || Instance <- [reg, rooms]],
