@@ -81,7 +81,7 @@ claimant_ids(Sup, Registry, Key) ->
 -spec shown_state(Supervisor :: atom(), Record :: tuple()) -> atom().
 shown_state(Sup, Record) ->
     State = holt_child:seen(element(1, Record), holt_nif:children_quorate(Sup)),
-    element(1, state(State, Record, fun holt_arrival:phase/1)).
+    element(1, state(State, Record, fun holt_arrival:local_phase/1)).
 
 %% @doc Describes the child with this id.
 -spec by_id(Name :: atom(), Id :: term()) -> result().
