@@ -46,7 +46,10 @@
     awaited :: #{awaited() => []},
     %% The callers that have entered while the gate was closing, with their monitors.
     joined = #{} :: #{pid() => reference()},
-    admits_until = none :: holt_deadline:deadline() | none
+    admits_until = none :: holt_deadline:deadline() | none,
+    %% Since when casts have found the process at work, and the longest such time.
+    busy_since = none :: integer() | none,
+    longest_busy_ms = 0 :: non_neg_integer()
 }).
 
 -record(data, {
@@ -89,7 +92,8 @@ handle_call({join, Pid}, {Caller, _}, #data{closed = Closed} = Data) when is_map
 handle_call({slip, Pid, Message}, _From, #data{closed = Closed} = Data) when
     is_map_key(Pid, Closed)
 ->
-    {reply, slip(Pid, Message, Data), Data};
+    {Reply, Gate} = slip(Pid, Message, Closed),
+    {reply, Reply, Data#data{closed = Closed#{Pid := Gate}}};
 handle_call(_Request, _From, Data) ->
     {reply, false, Data}.
 
@@ -272,24 +276,32 @@ ajar_ms(#gate{admits_until = Until, awaited = Awaited}) when Until =/= none, Awa
 ajar_ms(_ShutOrGone) ->
     0.
 
--spec slip(pid(), Message :: term(), #data{}) -> sent | busy | shut.
-slip(Pid, Message, #data{closed = Closed}) ->
+%% A process takes no cast that would outlast the gate's time if it were as slow as an earlier one.
+-spec slip(pid(), Message :: term(), Closed :: #{pid() => #gate{}}) -> {sent | busy | shut, #gate{}}.
+slip(Pid, Message, Closed) ->
+    Own = map_get(Pid, Closed),
     Gate =
-        case map_get(Pid, Closed) of
+        case Own of
             #gate{move = #{moving := {below, Child}}} -> maps:get(Child, Closed, none);
-            Own -> Own
+            #gate{} -> Own
         end,
-    case ajar_ms(Gate) > 0 andalso holt_probe:activity(Pid) of
+    case ajar_ms(Gate) > Own#gate.longest_busy_ms andalso holt_probe:activity(Pid) of
         waiting ->
             true = ets:insert(?GATES, {{late_cast, Pid}}),
             Gate#gate.keeper ! {Gate#gate.ref, cast_admitted},
             Pid ! Message,
-            sent;
+            {sent, Own#gate{busy_since = none}};
         working ->
-            busy;
+            {busy, note_busy(holt_deadline:now_ms(), Own)};
         _ShutOrExited ->
-            shut
+            {shut, Own}
     end.
+
+-spec note_busy(NowMs :: integer(), #gate{}) -> #gate{}.
+note_busy(Now, #gate{busy_since = none} = Gate) ->
+    Gate#gate{busy_since = Now};
+note_busy(Now, #gate{busy_since = Since, longest_busy_ms = Longest} = Gate) ->
+    Gate#gate{longest_busy_ms = max(Longest, Now - Since)}.
 
 %%--------------------------------------------------------------------
 %% The items of any node

@@ -48,6 +48,9 @@ defmodule Lab.Room do
     Holt.cast(via(key), {:add, :goodbye})
   end
 
+  @doc "A slow handler, which reports its node to a book."
+  def note_node_after(ms, book), do: Process.sleep(ms) && send(book, {:ran_on, node()})
+
   @doc "Casts, and calls through a supervisor when it gets `:go`."
   def cast_and_call(key, book) do
     :ok = Holt.cast(via(key), {:add, :cast})
