@@ -179,8 +179,10 @@ progress({named, Sup, Registry, Key} = Address) ->
 -spec has_started(pid(), {Registry :: atom(), Key :: term()}) -> boolean().
 has_started(Pid, Name) ->
     case holt_starting:is_known(Pid) orelse holt_starting:look(Pid, Name, false) of
-        {doubtful, Doubt} -> holt_starting:ask(Doubt, holt_heartbeat:late_ms()) =:= started;
-        _Started -> true
+        {doubtful, Doubt} ->
+            lists:member(holt_starting:ask(Doubt, holt_heartbeat:late_ms()), [started, behind]);
+        _Started ->
+            true
     end.
 
 -spec record_topics(holt_lookup:address()) -> [holt_wait:topic()].

@@ -4,19 +4,21 @@
 %% Only that server writes here.
 %%
 %% The row `{{Target, Sender}, From, To}' has the range of the numbers of a sender's queued casts.
+%% The row `{{{name, Registry, Key}, all}, From, To}' has that of all casts to a named process.
 -module(holt_backlog).
 
 %% For senders and couriers
 -export([note_use/0, is_unused/0, standing/2, topic/2, await_queued/2]).
--export([is_full/1, room_topic/1, progress/1, empty_topic/1]).
+-export([has_casts/1, await_casts/2, is_full/1, room_topic/1, progress/1, empty_topic/1]).
 %% For the server
--export([new_table/0, queued/3, left/3, recall/2, set_full/2, count/3]).
+-export([new_table/0, queued/3, left/2, recall_ended/2, recall/2, set_full/2, count/3]).
 
 %% In the dictionary of a process that has ever had a row.  Others need not look for one.
 -define(USED, '$holt_backlog').
 
 %% What can be full: the queue for a target, or the room of an instance.
 -type scope() :: holt_target:target() | atom().
+-type name() :: {Registry :: atom(), Key :: term()}.
 
 %% @doc Creates the table for the calling process.
 -spec new_table() -> ok.
@@ -72,14 +74,32 @@ senders(Kind) ->
     end.
 
 -spec await_left(Row :: tuple(), holt_deadline:deadline()) -> boolean().
-await_left({{Target, Sender} = Key, _From, Last}, Deadline) ->
+await_left({Key, _From, Last}, Deadline) ->
     Try = fun() ->
         case lookup(Key) of
             [{_, From, _To}] when From =< Last -> again;
             _ -> true
         end
     end,
-    holt_wait:until([topic(Target, Sender)], Try, Deadline, false).
+    holt_wait:until([{?MODULE, Key}], Try, Deadline, false).
+
+%% @doc Returns whether a cast of any sender waits for the process with this name.
+-spec has_casts(name()) -> boolean().
+has_casts(Name) ->
+    lookup(name_key(Name)) =/= [].
+
+%% @doc Waits until the casts that are queued now for this name have left.  Returns whether they have.
+-spec await_casts(name(), holt_deadline:deadline()) -> boolean().
+await_casts(Name, Deadline) ->
+    lists:all(fun(Row) -> await_left(Row, Deadline) end, lookup(name_key(Name))).
+
+-spec name_key(name()) -> tuple().
+name_key({Registry, Key}) ->
+    {{name, Registry, Key}, all}.
+
+-spec name_keys(holt_target:target()) -> [tuple()].
+name_keys({holt_target_process, {named, _Sup, Registry, Key}}) -> [name_key({Registry, Key})];
+name_keys(_OtherTarget) -> [].
 
 -spec is_full(scope()) -> boolean().
 is_full(Scope) ->
@@ -113,29 +133,42 @@ lookup(Key) ->
 %% @doc Notes the number of a sender's latest cast.
 -spec queued(holt_target:target(), Sender :: pid(), Number :: non_neg_integer()) -> ok.
 queued(Target, Sender, Number) ->
-    Key = {Target, Sender},
+    lists:foreach(fun(Key) -> extend(Key, Number) end, [{Target, Sender} | name_keys(Target)]).
+
+-spec extend(Key :: tuple(), Number :: non_neg_integer()) -> true.
+extend(Key, Number) ->
     case ets:update_element(?MODULE, Key, {3, Number}) of
         true -> true;
         false -> ets:insert(?MODULE, {Key, Number, Number})
-    end,
-    ok.
+    end.
 
-%% @doc Notes that a sender's casts up to this one have left the queue, or that a recalled courier
-%% has exited.
--spec left(holt_target:target(), Sender :: pid(), non_neg_integer() | recalled) -> ok.
-left(Target, Sender, Number) ->
-    case lookup({Target, Sender}) of
-        [{Key, _From, To}] when Number < To ->
+%% @doc Notes that the casts of each sender up to this number have left the queue.
+-spec left(holt_target:target(), #{Sender :: pid() => Number :: non_neg_integer()}) -> ok.
+left(_Target, Last) when map_size(Last) =:= 0 ->
+    ok;
+left(Target, Last) ->
+    maps:foreach(fun(Sender, Number) -> shorten({Target, Sender}, Number) end, Last),
+    lists:foreach(fun(Key) -> shorten(Key, lists:max(maps:values(Last))) end, name_keys(Target)).
+
+-spec shorten(Key :: tuple(), Number :: non_neg_integer()) -> ok.
+shorten(Key, Number) ->
+    case lookup(Key) of
+        [{_, _From, To}] when Number < To ->
             true = ets:update_element(?MODULE, Key, {2, Number + 1}),
             holt_wait:wake(?MODULE, Key);
-        _LastOrRecalled ->
-            delete({Target, Sender})
+        _Last ->
+            delete(Key)
     end.
 
 -spec recall(holt_target:target(), Courier :: pid()) -> ok.
 recall(Target, Courier) ->
     true = ets:insert(?MODULE, {{Target, Courier}, recalled}),
     holt_wait:wake(?MODULE, {Target, Courier}).
+
+%% @doc Notes that a recalled courier has exited.
+-spec recall_ended(holt_target:target(), Courier :: pid()) -> ok.
+recall_ended(Target, Courier) ->
+    delete({Target, Courier}).
 
 -spec set_full(scope(), boolean()) -> ok.
 set_full(Scope, true) ->

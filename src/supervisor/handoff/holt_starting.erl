@@ -15,13 +15,21 @@
 %%
 %% A process that has started stays so.  A table therefore remembers it, and is only cleared to
 %% bound its size.  A child's first start is not waited for: if that fails, no successor follows.
+%%
+%% The casts that have waited for a start are sent by a courier, which a later request of another
+%% process could overtake.  So the table takes no process while this node has casts queued for its
+%% name, and a request to it is `behind' those.  That order is no guarantee: a cast can be queued just
+%% after its process has entered the table, and a call does not wait long for a courier that is stuck.
 -module(holt_starting).
 
--export([new_table/0, sweep/0, is_known/1, look/3, ask/2]).
+-export([new_table/0, sweep/0, is_known/1, look/3, ask/2, await_casts/3]).
 %% For other nodes
 -export([state/3]).
 
--export_type([doubt/0]).
+-export_type([name/0, doubt/0]).
+
+%% Longer than the pauses of a courier.
+-define(BEHIND_MS, 3000).
 
 -type name() :: {Registry :: atom(), Key :: term()}.
 %% A process that may be in its `init', and its child if this node knows that.
@@ -48,6 +56,26 @@ is_known(Pid) ->
         error:badarg -> true
     end.
 
+%% The couriers do not get through a closed gate either, and a request that may must not wait for them.
+-spec started(pid(), name()) -> started | behind.
+started(Pid, Name) ->
+    case holt_backlog:has_casts(Name) andalso holt_gate:is_open(Pid) of
+        true -> behind;
+        false -> note(Pid)
+    end.
+
+%% @doc Lets the casts go first that a request is `behind', within half of the time that it has.
+-spec await_casts(pid(), name(), holt_deadline:deadline()) -> ok.
+await_casts(Pid, Name, Deadline) ->
+    Ms = min(?BEHIND_MS, holt_deadline:left(Deadline) div 2),
+    case holt_backlog:await_casts(Name, holt_deadline:new(Ms)) of
+        true ->
+            ok;
+        false ->
+            started = note(Pid),
+            ok
+    end.
+
 -spec note(pid()) -> started.
 note(Pid) ->
     try ets:insert(persistent_term:get(?MODULE), {Pid}) of
@@ -58,7 +86,7 @@ note(Pid) ->
 
 %% @doc Judges the holder of a name without asking another node.  `LacksRecords': the name is known
 %% to belong to a supervisor that does not run here.
--spec look(pid(), name(), LacksRecords :: boolean()) -> started | {doubtful, doubt()}.
+-spec look(pid(), name(), LacksRecords :: boolean()) -> started | behind | {doubtful, doubt()}.
 look(Pid, Name, _LacksRecords) when node(Pid) =:= node() ->
     case successor(Pid) of
         {Sup, Id, Keeper} -> look_at_successor(Keeper, {Pid, Name, [{Sup, Id}]});
@@ -68,14 +96,14 @@ look(Pid, {Registry, Key} = Name, LacksRecords) ->
     Hash = holt_child:name_hash(Registry, Key),
     case look_at_records(holt_child_instances:list(supervising), Pid, Hash) of
         started ->
-            note(Pid);
+            started(Pid, Name);
         {replaces, Children} ->
             {doubtful, {Pid, Name, Children}};
         unlisted ->
             %% A move shows on every node, also on one without the supervisor.
             case LacksRecords orelse holt_marks:moved_holder(Registry, Key) =/= [] of
                 true -> {doubtful, {Pid, Name, []}};
-                false -> note(Pid)
+                false -> started(Pid, Name)
             end
     end.
 
@@ -88,10 +116,10 @@ look_at_successor(Keeper, Doubt) ->
     end.
 
 %% Its `init' may have failed since the caller has looked it up.
--spec look_at_other(pid(), name()) -> started | {doubtful, doubt()}.
+-spec look_at_other(pid(), name()) -> started | behind | {doubtful, doubt()}.
 look_at_other(Pid, {Registry, Key} = Name) ->
     case by_name(Pid, Registry, Key) of
-        started -> note(Pid);
+        started -> started(Pid, Name);
         starting -> {doubtful, {Pid, Name, []}}
     end.
 
@@ -121,22 +149,22 @@ holders(Sup, Hash) ->
 %% @doc Asks the node of a process.  `starting': its record or its name will change.  `unknown': the
 %% node has not answered.  A daemon, a node before 0.10.0 and one that is not connected cannot be
 %% asked, so their processes count as started.
--spec ask(doubt(), holt_remote:timeout_ms()) -> started | starting | unknown.
-ask({Pid, {Registry, Key}, _Children}, _Ms) when node(Pid) =:= node() ->
-    conclude({ok, state(Pid, Registry, Key)}, Pid);
-ask({Pid, {Registry, Key}, _Children}, Ms) ->
+-spec ask(doubt(), holt_remote:timeout_ms()) -> started | behind | starting | unknown.
+ask({Pid, {Registry, Key} = Name, _Children}, _Ms) when node(Pid) =:= node() ->
+    conclude({ok, state(Pid, Registry, Key)}, Pid, Name);
+ask({Pid, {Registry, Key} = Name, _Children}, Ms) ->
     case holt_release:is_surely_before(node(Pid), 10) of
         true ->
-            note(Pid);
+            started(Pid, Name);
         false ->
             Call = {node(Pid), ?MODULE, state, [Pid, Registry, Key]},
-            conclude(hd(holt_remote:multicall([Call], Ms)), Pid)
+            conclude(hd(holt_remote:multicall([Call], Ms)), Pid, Name)
     end.
 
--spec conclude(holt_remote:answer(), pid()) -> started | starting | unknown.
-conclude({ok, starting}, _Pid) -> starting;
-conclude({error, timeout}, _Pid) -> unknown;
-conclude(_StartedOrUnaskable, Pid) -> note(Pid).
+-spec conclude(holt_remote:answer(), pid(), name()) -> started | behind | starting | unknown.
+conclude({ok, starting}, _Pid, _Name) -> starting;
+conclude({error, timeout}, _Pid, _Name) -> unknown;
+conclude(_StartedOrUnaskable, Pid, Name) -> started(Pid, Name).
 
 %% @doc Returns `starting' for a successor that is in its `init', and for a process that no longer
 %% has the name.  One whose `init' fails loses that before its keeper goes on, so it is read last.

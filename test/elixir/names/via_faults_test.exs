@@ -50,6 +50,30 @@ defmodule Holt.ViaFaultsTest do
       Lab.await(fn -> handled(context) == [2, 3, 4, 5, :last] end)
     end
 
+    test "keeps later requests behind another process's cast", %{a: a, b: b} = context do
+      start(a, context, in_init: {Room, :hold_on, [b, context.book]})
+      Test.call(b, :erlang, :spawn, [Holt.Supervisor, :move, [Lab.Unique, :room, b]])
+      pid = await_held(context, 1)
+      :ok = Test.call(a, Holt, :cast, [via(:room), {:add, :first}])
+
+      # The cast stays in its queue while the start ends.
+      [courier] = Test.call(a, ByVia, :couriers, [])
+      own_book = Lab.book(a)
+      holder = Test.call(a, :erlang, :spawn, [ByVia, :suspend, [courier, own_book]])
+      Lab.await(fn -> {:held, holder} in Lab.notes(own_book) end)
+      Test.call(b, :erlang, :send, [pid, :go])
+      Lab.await(fn -> Test.call(a, Holt.Supervisor, :explain, [Lab.Unique, :room]).pid == pid end)
+
+      :ok = Test.call(a, Holt, :cast, [via(:room), {:add, :second}])
+      caller = spawn_call(a, context.book, {:add, :third})
+
+      Lab.await(fn -> Test.call(a, Delivery, :is_asleep, [caller]) or :third in handled(context) end)
+
+      Test.call(a, :erlang, :send, [holder, :go])
+      Lab.await(fn -> length(handled(context)) == 3 end)
+      assert handled(context) == [:first, :second, :third]
+    end
+
     test "holds back no request that the start needs", %{a: a, b: b} = context do
       {:ok, agent} = Test.call(b, Agent, :start, [Map, :new, []])
       own_cast = {Holt, :cast, [via(:room), {:add, :own}]}
@@ -134,6 +158,14 @@ defmodule Holt.ViaFaultsTest do
       Lab.await(fn -> Test.call(a, :holt_gate, :is_closed, [pid]) end)
       :ok = Test.call(a, Holt.Singleton, :cast, [:room, {:wake, :woken}])
       Lab.await(fn -> results(book) == [:woken] end)
+    end
+
+    @tag handoff_ms: 5000, extended: true
+    test "takes no slow cast that would make the stop longer", %{a: a, b: b} = context do
+      close_with_open_call(context, start(a, context, []))
+      note_node = {Room, :note_node_after, [2600, context.book]}
+      Test.call(b, Delivery, :cast_all, [Holt, List.duplicate({via(:room), {:run, note_node}}, 2)])
+      Lab.await(fn -> Keyword.get_values(Lab.notes(context.book), :ran_on) == [a, b] end)
     end
 
     @tag handoff_ms: 1000, extended: true
