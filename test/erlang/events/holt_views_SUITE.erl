@@ -12,6 +12,8 @@
 -define(FILTERS, [all, {key, <<"a1">>}, {prefix, <<"a">>}]).
 -define(PROCESSES, 100).
 -define(WRITES, 3000).
+%% Longer than the test, or the loser of a conflict could be killed while a writer calls it.
+-define(GRACE_MS, 3600000).
 
 all() ->
     [views_equal_reads].
@@ -33,7 +35,9 @@ start_instances() ->
     Options = #{subscriber_messages_max => 4, flap_ms_max => 10},
     Started = [
         holt_group:start_link(Options#{name => group, listeners => [group_listener]}),
-        holt_registry:start_link(Options#{name => unique, listeners => [unique_listener]}),
+        holt_registry:start_link(Options#{
+            name => unique, listeners => [unique_listener], conflict_grace_ms => ?GRACE_MS
+        }),
         holt_registry:start_link(Options#{
             name => duplicate, keys => duplicate, listeners => [duplicate_listener]
         }),
