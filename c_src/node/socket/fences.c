@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keeps a request whose receivers the daemon does not know behind the program's
- * earlier messages to their node.
+/* Keeps a request that goes straight to a node behind the program's earlier
+ * messages through that node's relay.
  *
- * A request to {Name, Node} waits in its own lane.  So does its program, and
- * thus no later request overtakes it.  A published message waits in a lane for
- * the node, and its program goes on.  That errand has the node as its key, and
- * the publisher's name in the place of the instance.
+ * A request to a pid or {Name, Node} waits in its own lane.  So does its
+ * program, and thus no later request overtakes it.  A published message waits
+ * in a lane for the node, and its program goes on.  That errand has the node as
+ * its key, and the publisher's name in the place of the instance.
  *
  * Neither waits for a target that is not running, or for a frozen node. */
 #include <string.h>
@@ -56,13 +56,11 @@ is_fenced(struct server *server, struct list *lanes, uint32_t program,
 static struct dist_peer *
 fenced_node(const struct server *server, const struct request *request)
 {
-  struct term_pid pid;
   if (request->op == SOCKET_PUBLISH) {
     return dist_peer_by_node(server->config.dist, request->key.bytes,
                              request->key.size);
   }
-  return request->id != 0 && !request->is_async &&
-             !term_is_pid(request->key, &pid)
+  return request->id != 0 && !request->is_async
            ? route_peer_of(server, request->key)
            : NULL;
 }

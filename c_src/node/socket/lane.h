@@ -55,6 +55,7 @@ struct question {
   struct catalog_entry entry; /* Until it is decided. */
   enum verdict verdict;       /* The best so far. */
   unsigned unanswered;
+  unsigned frozen;                  /* Those that were so when asked. */
   uint64_t frozen_ms;               /* When all that were asked count so. */
   uint64_t due_ms;                  /* When that verdict counts. */
   const struct dist_peer *answerer; /* Only for comparing. */

@@ -8,7 +8,7 @@
 #include "socket/lane.h"
 
 /* A node without the child's supervisor does not know the key, so the first
- * denial leaves the others this time to answer. */
+ * denial leaves the others this time to answer, unless they are frozen. */
 #define DENIAL_MS 20u
 
 /* A question is asked again after this time without a useful answer. */
@@ -45,7 +45,11 @@ ask_relay(void *user, struct relay *relay, struct term_slice instance)
   term_put_atom(&message, errand_form(errand));
   term_put_atom_bytes(&message, instance.bytes, instance.size);
   term_put_slice(&message, errand->request.key);
-  errand->question.unanswered += relays_post(server, relay, &message) ? 1 : 0;
+  if (relays_post(server, relay, &message)) {
+    errand->question.unanswered++;
+    errand->question.frozen +=
+      uv_now(server->config.loop) >= relay->asked_ms + FROZEN_MS ? 1 : 0;
+  }
   term_writer_deinit(&message);
 }
 
@@ -68,7 +72,9 @@ question_verdict(struct errand *errand)
       !names_have_supervisor(server, errand->instance)) {
     return VERDICT_NOT_FOUND;
   }
-  if (question->unanswered > 0 && now_ms < question->due_ms) {
+  const unsigned excused =
+    question->verdict > VERDICT_NOT_READY ? question->frozen : 0;
+  if (question->unanswered > excused && now_ms < question->due_ms) {
     return VERDICT_OPEN;
   }
   list_remove(&question->entry.link);

@@ -29,6 +29,7 @@ in_a_cluster(Config) ->
         fun async_calls_end_once/2,
         fun no_way_overtakes_a_cast/2,
         fun a_local_name_and_a_group_follow_a_cast/2,
+        fun a_pid_follows_a_cast_to_another_process/2,
         fun a_reply_follows_a_cast/2,
         fun an_exit_follows_the_casts/2,
         fun a_start_gets_its_reply/2,
@@ -38,6 +39,7 @@ in_a_cluster(Config) ->
         fun the_guide_has_an_event_loop/2,
         fun a_frozen_node_delays_no_other/2,
         fun a_key_without_a_holder_needs_no_frozen_node/2,
+        fun unknown_keys_stop_waiting_for_a_frozen_node/2,
         fun frozen_nodes_leave_a_key_unknown/2,
         fun refused_casts_outlast_their_program/2,
         fun a_lost_daemon_ends_all_calls/2
@@ -199,6 +201,21 @@ a_local_name_and_a_group_follow_a_cast(#{nodes := [A | _]} = World, C) ->
     end,
     lists:foldl(Play, [0], Ways).
 
+%% The other process passes its message on, so the log shows which has arrived first.
+a_pid_follows_a_cast_to_another_process(#{nodes := [A | _]} = World, C) ->
+    Pid = start(World, A, writer),
+    Numbers = lists:seq(1, 300),
+    PassOn = fun(N) ->
+        receive
+            N -> Pid ! N
+        end
+    end,
+    Other = call(A, erlang, spawn, [lists, foreach, [PassOn, Numbers]]),
+    [{?OK, ?OK} = {run(C, cast, ?R, writer, -N), run(C, send, null, Other, N)} || N <- Numbers],
+    holt_ct:await_equal(600, fun() -> length(log(A, writer)) end),
+    Place = maps:from_list([{N, I} || {I, N} <- lists:enumerate(log(A, writer))]),
+    ?assertEqual([], [N || N <- Numbers, map_get(N, Place) < map_get(-N, Place)]).
+
 a_reply_follows_a_cast(#{nodes := [A | _]} = World, C) ->
     Pid = start(World, A, asker),
     {ok, _, Call} = run(C, call_async, ?R, asker, call_back),
@@ -317,6 +334,16 @@ a_key_without_a_holder_needs_no_frozen_node(#{nodes := Nodes, daemon := Daemon},
         holt_ct_daemon:members(Nodes, named, [Daemon])
     end,
     lists:foreach(Play, Nodes).
+
+%% If each cast waited for the node, they would last until the daemon takes it for silent.
+unknown_keys_stop_waiting_for_a_frozen_node(#{nodes := [_, B] = Nodes} = World, C) ->
+    [Key] = start_plain(World, B, witness, 1),
+    ok = holt_test:freeze(B),
+    [expect(not_found, "no process", run(C, cast, ?R, nobody, N)) || N <- lists:seq(1, 600)],
+    Found = run(C, whereis, ?R, Key),
+    ok = holt_test:thaw(B),
+    ?assertMatch(?OK, Found),
+    holt_ct_session:await_ready(World, Nodes).
 
 %% The timeout ends before the daemon takes the nodes for silent.
 frozen_nodes_leave_a_key_unknown(#{nodes := Nodes, daemon := Daemon}, C) ->
