@@ -88,7 +88,7 @@ await_left({Key, _From, Last}, Deadline) ->
 has_casts(Name) ->
     lookup(name_key(Name)) =/= [].
 
-%% @doc Waits until the casts that are queued now for this name have left.  Returns whether they have.
+%% @doc Waits for the casts that are queued now for this name, and returns whether they have left.
 -spec await_casts(name(), holt_deadline:deadline()) -> boolean().
 await_casts(Name, Deadline) ->
     lists:all(fun(Row) -> await_left(Row, Deadline) end, lookup(name_key(Name))).

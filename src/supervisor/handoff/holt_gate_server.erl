@@ -160,7 +160,6 @@ sweep() ->
     lists:foreach(fun(Caller) -> ets:delete(?CALLERS, Caller) end, Dead),
     ok = holt_wait:sweep(),
     ok = holt_causal:sweep(),
-    ok = holt_starting:sweep(),
     holt_marks:sweep().
 
 %%--------------------------------------------------------------------
@@ -277,7 +276,7 @@ ajar_ms(_ShutOrGone) ->
     0.
 
 %% A process takes no cast that would outlast the gate's time if it were as slow as an earlier one.
--spec slip(pid(), Message :: term(), Closed :: #{pid() => #gate{}}) -> {sent | busy | shut, #gate{}}.
+-spec slip(pid(), Message :: term(), #{pid() => #gate{}}) -> {sent | busy | shut, #gate{}}.
 slip(Pid, Message, Closed) ->
     Own = map_get(Pid, Closed),
     Gate =

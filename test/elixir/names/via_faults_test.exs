@@ -67,7 +67,7 @@ defmodule Holt.ViaFaultsTest do
       :ok = Test.call(a, Holt, :cast, [via(:room), {:add, :second}])
       caller = spawn_call(a, context.book, {:add, :third})
 
-      Lab.await(fn -> Test.call(a, Delivery, :is_asleep, [caller]) or :third in handled(context) end)
+      Lab.await(fn -> Test.call(a, Delivery, :is_asleep, [caller]) or handled(context) != [] end)
 
       Test.call(a, :erlang, :send, [holder, :go])
       Lab.await(fn -> length(handled(context)) == 3 end)

@@ -18,8 +18,8 @@
 %%
 %% The casts that have waited for a start are sent by a courier, which a later request of another
 %% process could overtake.  So the table takes no process while this node has casts queued for its
-%% name, and a request to it is `behind' those.  That order is no guarantee: a cast can be queued just
-%% after its process has entered the table, and a call does not wait long for a courier that is stuck.
+%% name, and a request to it is `behind' those.  That order is no guarantee: a cast can be queued
+%% just after its process has entered the table, and a call waits only briefly for a stuck courier.
 -module(holt_starting).
 
 -export([new_table/0, sweep/0, is_known/1, look/3, ask/2, await_casts/3]).
@@ -56,7 +56,7 @@ is_known(Pid) ->
         error:badarg -> true
     end.
 
-%% The couriers do not get through a closed gate either, and a request that may must not wait for them.
+%% A courier waits at a closed gate, so a request that may join that gate must not wait for it.
 -spec started(pid(), name()) -> started | behind.
 started(Pid, Name) ->
     case holt_backlog:has_casts(Name) andalso holt_gate:is_open(Pid) of
