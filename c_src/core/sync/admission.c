@@ -52,6 +52,14 @@ holt__admission_begin(struct holt_replica *replica, struct holt_actor *actor,
   }
 }
 
+/* An earlier request may have ended with the previous session.  Or it went
+ * through a voucher to a newcomer, which did not know this replica yet. */
+void
+holt__admission_session(struct holt_actor *actor, uint64_t now_ms)
+{
+  holt_presence_of(actor)->request_ms = now_ms;
+}
+
 uint64_t
 holt__hidden_until_ms(const struct holt_replica *replica,
                       const struct holt_actor *actor)

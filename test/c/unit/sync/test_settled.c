@@ -26,6 +26,7 @@ struct fixture {
   struct heap heap;
   struct pair pair;
   unsigned old; /* The end that speaks protocol 3. */
+  bool loses_requests;
   bool loses_reports;
   unsigned sent[NO_END][NO_END][3]; /* By sender, receiver and type. */
 };
@@ -44,7 +45,8 @@ observe(struct pair *pair, unsigned from, unsigned to,
   } else if (effect->bytes[0] == HOLT_PACKET_ADMISSION) {
     CU_ASSERT_FALSE(is_old);
     f->sent[from][to][effect->bytes[TYPE_AT]]++;
-    return f->loses_reports && effect->bytes[TYPE_AT] == HOLT_ADMISSION_SETTLED;
+    return effect->bytes[TYPE_AT] == HOLT_ADMISSION_REQUEST ? f->loses_requests
+                                                            : f->loses_reports;
   }
   return false;
 }
@@ -367,6 +369,28 @@ voucher_relays_the_request_and_the_report(void)
   end(&f);
 }
 
+/* A newcomer drops the relayed request of a member that it has not met. */
+static void
+request_is_repeated_as_soon_as_the_member_connects(void)
+{
+  struct fixture f;
+  begin(&f, NO_END);
+  f.loses_requests = true;
+  return_to(&f, VOUCHER);
+  CU_ASSERT(f.sent[REQUESTER][VOUCHER][HOLT_ADMISSION_REQUEST] > 0);
+  f.loses_requests = false;
+
+  /* No time passes from here on. */
+  CU_ASSERT_EQUAL(pair_connect(&f.pair, MEMBER, REQUESTER), 0);
+  pair_run(&f.pair);
+  CU_ASSERT_EQUAL(f.sent[REQUESTER][MEMBER][HOLT_ADMISSION_REQUEST], 1);
+  CU_ASSERT_FALSE(is_shown(&f));
+  settle(&f);
+  pair_run(&f.pair);
+  CU_ASSERT(is_shown(&f));
+  end(&f);
+}
+
 static void
 check_earlier_protocol(unsigned old, unsigned via, bool host_admits)
 {
@@ -543,6 +567,7 @@ test_settled_suite(void)
   CU_ADD_TEST(suite, unknown_numbers_are_ignored_and_a_new_host_is_asked_again);
   CU_ADD_TEST(suite, goodbye_and_resume_admit_nothing);
   CU_ADD_TEST(suite, voucher_relays_the_request_and_the_report);
+  CU_ADD_TEST(suite, request_is_repeated_as_soon_as_the_member_connects);
   CU_ADD_TEST(suite, member_of_protocol_3_cannot_report);
   CU_ADD_TEST(suite, member_behind_a_voucher_of_protocol_3_cannot_report);
   CU_ADD_TEST(suite, member_can_report_again_on_its_next_return);
