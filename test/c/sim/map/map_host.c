@@ -37,7 +37,9 @@ void
 map_touched(struct map_world *world, unsigned at)
 {
   map_memory_disarm(world, at);
-  world->options.use->look(world, at);
+  if (world->options.use->look != NULL) {
+    world->options.use->look(world, at);
+  }
   world->nodes[at].poll_ms = world->now_ms;
 }
 
@@ -263,7 +265,9 @@ poll(struct map_world *world, unsigned at)
     node->poll_ms += effect.timeout_ms == 0 && poor ? 1 : effect.timeout_ms;
   }
   const bool wrote = sim_core_version(node->replica) != version;
-  world->options.use->polled(world, at, wrote, idle);
+  if (world->options.use->polled != NULL) {
+    world->options.use->polled(world, at, wrote, idle);
+  }
   if (idle && node->goodbyes > 0 &&
       (++node->goodbyes > GOODBYES_MAX ||
        effect.timeout_ms > GOODBYE_WAIT_MS)) {

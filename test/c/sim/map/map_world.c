@@ -311,7 +311,9 @@ map_start(struct map_world *world, unsigned at)
   map_trace(world, "n%u starts as %04" PRIx64, at, node->actor >> 48);
   node->poll_ms = world->now_ms;
   node->work_ms = MAP_NEVER;
-  world->options.use->begin(world, at);
+  if (world->options.use->begin != NULL) {
+    world->options.use->begin(world, at);
+  }
   return true;
 }
 
@@ -336,7 +338,9 @@ map_kill(struct map_world *world, unsigned at)
              node->heap.blocks_count);
   }
   heap_deinit(&node->heap);
-  world->options.use->end(world, at);
+  if (world->options.use->end != NULL) {
+    world->options.use->end(world, at);
+  }
   for (unsigned i = 0; i < world->options.nodes; i++) {
     if (!map_cut(world, at, i)) {
       wire_cut(&world->wires[i][at], 0); /* News of a cut before. */

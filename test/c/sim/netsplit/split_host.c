@@ -738,19 +738,11 @@ polled(struct map_world *world, unsigned at, bool wrote, bool idle)
   }
 }
 
-/* The host looks after each of its own steps, which follow each poll. */
-static void
-ignore(struct map_world *world, unsigned at)
-{
-  (void)world;
-  (void)at;
-}
-
+/* No `look`: the host looks after each of its steps, which follow each poll. */
 const struct map_use split_use = { .policy = HOLT_POLICY_CHILDREN,
                                    .begin = begin,
                                    .end = end,
                                    .leave = leave,
-                                   .look = ignore,
                                    .polled = polled,
                                    .work = work,
                                    .word = word,

@@ -59,21 +59,6 @@ struct total {
   struct cost of[KINDS];
 };
 
-static void
-ignore(struct map_world *world, unsigned at)
-{
-  (void)world;
-  (void)at;
-}
-
-static void
-polled(struct map_world *world, unsigned at, bool wrote, bool idle)
-{
-  (void)wrote;
-  (void)idle;
-  ignore(world, at);
-}
-
 /*--------------------------------------------------------------------
  * Rules */
 
@@ -214,11 +199,7 @@ play(uint64_t seed, bool tracing, void *total, char *failure)
 {
   const struct kind *const kind = &kinds[seed % KINDS];
   struct cost *const cost = &((struct total *)total)->of[seed % KINDS];
-  const struct map_use idle = { .policy = kind->policy,
-                                .begin = ignore,
-                                .end = ignore,
-                                .look = ignore,
-                                .polled = polled };
+  const struct map_use idle = { .policy = kind->policy };
   struct map_options options;
   map_options_init(&options);
   options.use = kind->policy == HOLT_POLICY_CHILDREN ? child_game.use : &idle;

@@ -81,21 +81,6 @@ look(struct map_world *world, unsigned at)
   }
 }
 
-static void
-ignore(struct map_world *world, unsigned at)
-{
-  (void)world;
-  (void)at;
-}
-
-static void
-polled(struct map_world *world, unsigned at, bool wrote, bool idle)
-{
-  (void)wrote;
-  (void)idle;
-  ignore(world, at);
-}
-
 static unsigned
 below(struct game *game, uint64_t bound)
 {
@@ -379,11 +364,8 @@ play(uint64_t seed, bool tracing, void *total, char *failure)
   const struct map_use use = { .policy = seed % 4 < 2
                                            ? HOLT_POLICY_MAP
                                            : HOLT_POLICY_UNIQUE_KEEP_NEWEST,
-                               .begin = ignore,
-                               .end = ignore,
                                .look = look,
-                               .work = halt,
-                               .polled = polled };
+                               .work = halt };
   struct map_options options;
   map_options_init(&options);
   options.use = &use;
