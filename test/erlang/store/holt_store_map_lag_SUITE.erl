@@ -254,7 +254,18 @@ drain_kills_no_entity_whose_save_is_late(_Config) ->
         end
     end,
     ?assertEqual(running, call(A, AwaitExit)),
-    resume(A),
+    %% The end of the lag wakes the entity and its host.  Here the host is first.
+    EndLag = fun() ->
+        true = erlang:suspend_process(Pid),
+        Monitor = monitor(process, Pid),
+        ok = sys:resume(holt_replica:process_name(?MAP)),
+        timer:sleep(200),
+        catch erlang:resume_process(Pid),
+        receive
+            {'DOWN', Monitor, process, _, Reason} -> Reason
+        end
+    end,
+    ?assertNotEqual(killed, call(A, EndLag)),
     ?assertEqual(3, add(B, late)).
 
 %% The replica that has the save no longer lists its writer.
