@@ -14,7 +14,7 @@ defmodule Holt.StopCostTest do
     {:holt_nif, :child_pass, 5},
     {:holt_child, :encode, 2},
     {:holt_handoff, :barrier, 1},
-    {:holt_placement, :starts_here, 3},
+    {:holt_placement, :starts_here, 4},
     {:holt_placement, :place, 6},
     {:holt_keepers, :tree, 1},
     {:holt_patience, :backlog, 1}
@@ -39,7 +39,7 @@ defmodule Holt.StopCostTest do
     assert calls.child_get - calls.place < 0.5 * @children
     assert calls.tree == calls.backlog
     Lab.await(fn -> Test.call(b, Holt.Supervisor, :count_children, [@sup]).active == @children end)
-    assert call_count(b, {:holt_placement, :starts_here, 3}) < 0.5 * @children
+    assert call_count(b, {:holt_placement, :starts_here, 4}) < 0.5 * @children
   end
 
   test "a record that has changed since the child was placed is not overwritten" do
