@@ -5,7 +5,7 @@
 %% On the conductor
 -export([bulk/2, join/2, fill_and_look/4]).
 %% On a node
--export([use/1, used/2, fill/2, filled/2]).
+-export([connect/1, traffic/1, use/1, used/2, fill/2, filled/2]).
 
 -define(NAMES, 100000).
 %% Not one alone with all names: syn then takes longer for each the more it has.
@@ -13,6 +13,7 @@
 %% Those who are slow are given fewer names and rounds.
 -define(FEW_NAMES, 2000).
 -define(FEW_ROUNDS, 3).
+-define(JOIN_TRIES, 10).
 
 %%--------------------------------------------------------------------
 %% Registered here, seen there
@@ -127,7 +128,7 @@ join(Setup, Names, Others, Rounds) ->
         [ok = bench_nodes:call(A, bench_names, fill, [Each, Keys]) || Each <- Contenders],
         [ok = bench_nodes:call(A, bench_names, await, [Each, Names]) || Each <- Contenders],
         All = bench_rows:rounds(Rounds, Contenders, fun(Contender) ->
-            join_once(Setup, A, Contender, Names)
+            join_once(Setup, A, Contender, Names, ?JOIN_TRIES)
         end),
         {Times, Sent} = {bench_rows:part(time, All), bench_rows:part(sent, All)},
         Case = [bench_rows:thousands(Names), " names"],
@@ -135,18 +136,44 @@ join(Setup, Names, Others, Rounds) ->
         bench_rows:row("... sent both ways, per name", bytes, holt, Beside, #{syn => 0.6}, Sent)
     end).
 
-join_once(Setup, A, Contender, Names) ->
+%% Group closes a connection that it finds busy. The count of bytes goes with it, so such a join
+%% is repeated.
+join_once(_Setup, _A, Contender, _Names, 0) ->
+    error({connection_closed_in_each_join, Contender});
+join_once(Setup, A, Contender, Names, Tries) ->
     B = bench_nodes:start(Setup, "b", [Contender], []),
     Looker = looker(B, Contender, Names),
     Start = bench_names:now_ns(),
-    true = bench_nodes:call(A, net_kernel, connect_node, [bench_nodes:name(B)]),
+    Socket = bench_nodes:call(A, ?MODULE, connect, [bench_nodes:name(B)]),
     End = looked(Looker),
-    #{sent := Sent, got := Got} = bench_nodes:call(A, ?MODULE, use, [bench_nodes:name(B)]),
+    Traffic = bench_nodes:call(A, ?MODULE, traffic, [Socket]),
     bench_nodes:stop(B),
-    #{time => End - Start, sent => (Sent + Got) / Names}.
+    case Traffic of
+        closed ->
+            io:format("~s closed the connection; repeating the join~n", [Contender]),
+            join_once(Setup, A, Contender, Names, Tries - 1);
+        Bytes ->
+            #{time => End - Start, sent => Bytes / Names}
+    end.
 
 %%--------------------------------------------------------------------
 %% On a node
+
+%% @doc Connects to Node and returns the connection's socket.
+-spec connect(node()) -> port() | closed.
+connect(Node) ->
+    true = net_kernel:connect_node(Node),
+    proplists:get_value(Node, erlang:system_info(dist_ctrl), closed).
+
+%% @doc The bytes that have passed a socket in both directions.
+-spec traffic(port() | closed) -> non_neg_integer() | closed.
+traffic(closed) ->
+    closed;
+traffic(Socket) ->
+    case inet:getstat(Socket, [send_oct, recv_oct]) of
+        {ok, [{_, Sent}, {_, Got}]} -> Sent + Got;
+        {error, _} -> closed
+    end.
 
 %% @doc What this node has used so far: memory, processor time, and the bytes between it and Node.
 -spec use(node()) -> map().
