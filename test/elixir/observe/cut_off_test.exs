@@ -21,7 +21,16 @@ defmodule Holt.CutOffTest do
       Lab.await(fn -> length(absent_ms(node, instance)) == if(node == a, do: 1, else: 2) end)
     end
 
-    assert Lab.logs(books[c], "may be cut off: it has lost 2 of 3 members") == [c]
+    # The status shows a loss before the instance has logged it.
+    Lab.await(fn -> Lab.logs(books[c], "may be cut off") != [] end)
+
+    # Each instance answers after it has logged what it is handling.
+    for node <- [a, c], instance <- instances do
+      {:ok, _} = Test.call(node, :sys, :statistics, [:holt_remote.process_name(instance), :get])
+    end
+
+    assert [warning] = for({:log, _, text} <- Lab.notes(books[c]), text =~ "cut off", do: text)
+    assert warning =~ "may be cut off: it has lost 2 of 3 members"
     assert Lab.logs(books[a], "may be cut off") == []
 
     # Nothing runs in the instance between two looks.
