@@ -46,7 +46,7 @@ wait(Guard, Pid, Awaited) ->
             exit({exited, Reason});
         {Guard, {quiesce, CastsUntil}} ->
             Gate = holt_gate:close(Pid, #{moving => none, below => [], linked => []}),
-            ok = holt_gate:admit_casts(Pid, CastsUntil),
+            ok = holt_gate:admit_casts(Pid, CastsUntil, false),
             wait(Guard, Pid, Gate);
         {Awaited, closed} ->
             wait(Guard, Pid, flush(Guard, Pid));
@@ -56,7 +56,7 @@ wait(Guard, Pid, Awaited) ->
             Guard ! {quiet, self()},
             wait(Guard, Pid, none);
         {Guard, stop} ->
-            ok = holt_gate:admit_casts(Pid, holt_deadline:new(0)),
+            ok = holt_gate:refuse_casts(Pid),
             true = exit(Pid, shutdown),
             wait(Guard, Pid, none);
         {'EXIT', Guard, _} ->

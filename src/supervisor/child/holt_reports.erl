@@ -100,7 +100,10 @@ line(by_link, _) ->
 line(hangs, _) ->
     {warning, hangs, "has not returned from its start function", []};
 line(overdue_calls, _) ->
-    {warning, calls, "has to leave with calls that got no reply in time", []};
+    Format =
+        "has to leave with calls that got no reply in time; if a reply needs more than three "
+        "casts, trap exits and save in terminate/2, or use handoff",
+    {warning, calls, Format, []};
 line(overdue_messages, _) ->
     Format =
         "has to leave with messages still in its mailbox; "

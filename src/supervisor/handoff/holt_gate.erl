@@ -13,9 +13,10 @@
 %% It may also depend on anybody's cast.  So a gate that has waited a moment for calls is
 %% <em>ajar</em>: the couriers of queued casts hand them to the server on the process's node, one at
 %% a time.  That passes one on only if the process is idle and the gate is still waiting.  So no
-%% backlog builds up, and no cast can arrive after the last acknowledgement.  A process that has
-%% taken such a cast can join the gates of its node.  Otherwise a call from its handler would wait
-%% for another process's successor, and the deferred reply with it.
+%% backlog builds up, and no cast can arrive after the last acknowledgement.
+%% {@link holt_late_casts} decides how many pass.  A process that has taken such a cast can join the
+%% gates of its node.  Otherwise a call from its handler would wait for another process's successor,
+%% and the deferred reply with it.
 %%
 %% The gate of a child that is a supervisor includes those of the named processes below it.  These
 %% can still call each other.  They can also join the gate of another such child, or two trees
@@ -31,7 +32,7 @@
 -export([enter/1, leave/0, has_gate/1, is_closed/1, is_open/1, topics/1]).
 -export([is_ajar/1, slip/2]).
 %% For keepers
--export([close/2, admit_casts/2, open/1]).
+-export([close/2, admit_casts/3, refuse_casts/1, open/1]).
 
 -export_type([move/0]).
 
@@ -176,9 +177,14 @@ close(Pid, Move) ->
 
 %% @doc Lets casts slip through a closed gate until this time.  The caller of {@link close/2} gets
 %% `{Ref, cast_admitted}' for each.
--spec admit_casts(pid(), holt_deadline:deadline()) -> ok.
-admit_casts(Pid, Deadline) ->
-    gen_server:cast(?SERVER, {admit_casts, Pid, Deadline}).
+-spec admit_casts(pid(), holt_deadline:deadline(), HandsOverState :: boolean()) -> ok.
+admit_casts(Pid, Deadline, HandsOver) ->
+    gen_server:cast(?SERVER, {admit_casts, Pid, Deadline, HandsOver}).
+
+%% @doc Ends the time of {@link admit_casts/3}.
+-spec refuse_casts(pid()) -> ok.
+refuse_casts(Pid) ->
+    admit_casts(Pid, holt_deadline:new(0), false).
 
 -spec open(pid()) -> ok.
 open(Pid) ->

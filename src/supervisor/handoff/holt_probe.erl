@@ -7,7 +7,8 @@
 %% others wait for the verdict, so that at most one crashes on a message that it does not know.
 -module(holt_probe).
 
--export([profile/4, is_otp/1, is_idle/1, activity/1, flush/1, claim/3, release/2, learn/3]).
+-export([profile/4, hands_over/3, is_otp/1, is_idle/1, activity/1, flush/1]).
+-export([claim/3, release/2, learn/3]).
 
 -export_type([kind/0, verdict/0]).
 
@@ -48,6 +49,15 @@ profile(Name, Pid, Spec, Why) ->
         _ when not MayKnow -> Quiet#{stays := true};
         _ when not IsWanted; element(1, Why) =:= request -> Asked;
         _ -> with_fact(Config, Kind, holt_lifecycle:is_forced(Why), Asked)
+    end.
+
+%% @doc Returns whether a process can be expected to hand over its state.  A names instance asks by
+%% default, so there an open trial says nothing.  Any other supervisor has been told to ask.
+-spec hands_over(Name :: atom(), pid(), [holt_child:child()]) -> boolean().
+hands_over(Name, Pid, Spec) ->
+    case profile(Name, Pid, Spec, stop) of
+        #{probe := _} -> map_get(names, holt_children:config(Name)) =:= none;
+        #{ask := Ms, stays := Stays} -> Ms =/= false andalso not Stays
     end.
 
 %% @doc Returns whether a process answers system messages.

@@ -30,7 +30,7 @@ stop_admitting(#data{notes = #{admits := Pid} = Notes, life = Life} = Data) ->
         closing ->
             Data;
         _Later ->
-            ok = holt_gate:admit_casts(Pid, holt_deadline:new(0)),
+            ok = holt_gate:refuse_casts(Pid),
             Data#data{notes = maps:remove(admits, Notes)}
     end;
 stop_admitting(Data) ->
@@ -121,7 +121,9 @@ perform({close, To}, Pid, #data{name = Name, id = Id, notes = Notes} = Data) ->
     Ref = holt_gate:close(Pid, #{moving => Moving, below => Below, linked => Linked}),
     Data#data{notes = Notes#{began => erlang:monotonic_time(), gate => {Pid, Ref}, below => Below}};
 perform({admit_casts, Ms}, Pid, #data{notes = #{began := Began}} = Data) ->
-    ok = holt_gate:admit_casts(Pid, erlang:convert_time_unit(Began, native, millisecond) + Ms),
+    Until = erlang:convert_time_unit(Began, native, millisecond) + Ms,
+    HandsOver = holt_probe:hands_over(Data#data.name, Pid, holt_keeper_record:spec(Data)),
+    ok = holt_gate:admit_casts(Pid, Until, HandsOver),
     note(admits, Pid, Data);
 perform({claim, #{probe := Kind} = Profile, IsForced}, _Pid, #data{name = Name} = Data) ->
     case holt_probe:claim(Name, Profile, IsForced) of
