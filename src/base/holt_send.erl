@@ -16,7 +16,7 @@
 
 %% @doc A full connection suspends the sender, so another process then waits for it.  Later
 %% messages may overtake this one.
--spec post(destination(), Message :: term(), [noconnect]) -> ok | noconnect.
+-spec post(destination() | reference(), Message :: term(), [noconnect]) -> ok | noconnect.
 post(To, Message, Options) ->
     case erlang:send(To, Message, [nosuspend | Options]) of
         nosuspend ->

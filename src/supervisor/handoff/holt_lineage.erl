@@ -11,9 +11,9 @@
 -include("../../registry/holt_registry_plugin.hrl").
 
 -export([child_of/1, is_below/1, current_start/0, current_keeper/0, names/1]).
--export([above/1, descends_from_keeper/1]).
+-export([above/1, descends_from_keeper/1, watch_start/2]).
 %% For keepers
--export([begin_start/3, take_reports/0, end_start/0]).
+-export([begin_start/3, take_reports/0, end_start/1]).
 %% For registries
 -export([defer_conflicts/1, wanted/4, reserved/1, found/3, refused/3, lost/4]).
 
@@ -135,6 +135,12 @@ keeper_among(_Ancestors) ->
 -spec descends_from_keeper(pid()) -> boolean().
 descends_from_keeper(Pid) ->
     keeper_among(dictionary_value(Pid, '$ancestors')) =/= none.
+
+%% @doc Has a keeper send `{Alias, Outcome}' at the end of the start that it is in.
+-spec watch_start(Keeper :: pid(), Alias :: reference()) -> ok.
+watch_start(Keeper, Alias) ->
+    Keeper ! {start_watched, Alias},
+    ok.
 
 %% @doc Returns the processes whose exit would stop a local one: its parent if the two are linked,
 %% that one's parent, and so on up to the child.
@@ -269,11 +275,17 @@ held(Registry, Key, Pid) ->
         false -> []
     end.
 
-%% @doc Clears the keeper's process dictionary.
--spec end_start() -> ok.
-end_start() ->
-    _ = erase(),
-    ok.
+%% @doc Reports the outcome of a start to its watchers, and clears the keeper's process dictionary.
+-spec end_start(Outcome :: {started, Named :: [pid()]} | failed) -> ok.
+end_start(Outcome) ->
+    receive
+        {start_watched, Alias} ->
+            _ = holt_send:post(Alias, {Alias, Outcome}, [noconnect]),
+            end_start(Outcome)
+    after 0 ->
+        _ = erase(),
+        ok
+    end.
 
 %%--------------------------------------------------------------------
 %% For registries

@@ -318,7 +318,7 @@ run(Name, Id, Child, Move, From) ->
             NotStarted ->
                 NotStarted
         end,
-    ok = holt_lineage:end_start(),
+    ok = holt_lineage:end_start(outcome(Result, Names)),
     case Result of
         {started, _, _} ->
             ok = holt_reports:started(Config, Id, Child, Result, Span),
@@ -332,6 +332,12 @@ run(Name, Id, Child, Move, From) ->
             ok = holt_reports:started(Config, Id, Child, reason(Refused), Span),
             {failed, Refused, blame(Refused, Later ++ Taken ++ still_lost(From))}
     end.
+
+-spec outcome(Result :: term(), [{holt_child:name_hash(), pid()}]) -> {started, [pid()]} | failed.
+outcome({started, Started, _Seq}, Names) ->
+    {started, [element(2, Started) | [Pid || {_Hash, Pid} <- Names]]};
+outcome(_NotStarted, _Names) ->
+    failed.
 
 -spec inherited_reads(holt_child:move()) -> Maps :: [atom()].
 inherited_reads(#{state := _, read := Maps}) -> Maps;

@@ -110,9 +110,58 @@ defmodule Holt.ViaFaultsTest do
     end
   end
 
+  describe "an init that waits for a message" do
+    test "gets the queued ones, and so does the next if it fails", %{a: a, b: b} = context do
+      keeper = restart_until_held(context)
+
+      [near, far] =
+        for node <- [a, b], do: Test.call(node, :erlang, :spawn, [Room, :sender, [:room]])
+
+      queue(near, send: {:add, 1}, send: {:add, 2})
+      queue(far, send: {:add, 11}, cast: {:add, 12}, send: {:add, 13})
+
+      Test.call(a, :erlang, :send, [keeper, :go])
+      first = await_held(context, 3)
+      await_mailbox(first, 3)
+      queue(near, send: {:add, 3})
+      await_mailbox(first, 4)
+      Lab.set(a, :held, nil)
+      Test.call(a, :erlang, :send, [first, :fail])
+
+      await_mailbox(await_held(context, 4), 4)
+      queue(near, send: :reading)
+      Lab.await(fn -> length(handled(context)) >= 6 end)
+      assert Test.call(b, Holt, :call, [via(:room), {:add, 14}]) == :ok
+      assert Enum.split_with(handled(context), &(&1 < 10)) == {[1, 2, 3], [11, 12, 13, 14]}
+    end
+
+    test "gets them past another sender's cast", %{a: a, b: b} = context do
+      keeper = restart_until_held(context)
+      [other, sensor] = for _ <- 1..2, do: Test.call(b, :erlang, :spawn, [Room, :sender, [:room]])
+      queue(other, cast: {:add, :cast})
+      queue(sensor, send: :reading)
+      Test.call(a, :erlang, :send, [keeper, :go])
+      Lab.await(fn -> handled(context) == [:cast] end)
+    end
+
+    test "is the only one to get a message that crashes it later", %{a: a, b: b} = context do
+      keeper = restart_until_held(context)
+      sensor = Test.call(b, :erlang, :spawn, [Room, :sender, [:room]])
+      queue(sensor, send: {:add, 1}, send: {:run, {:erlang, :exit, [:poison]}}, send: :reading)
+      Lab.set(a, :held, nil)
+      Test.call(a, :erlang, :send, [keeper, :go])
+
+      next = await_held(context, 4)
+      queue(sensor, send: {:add, 2}, send: :reading)
+      Lab.await(fn -> 2 in handled(context) end)
+      assert handled(context) == [1, 2]
+      assert Test.call(a, Holt.Supervisor, :explain, [Lab.Unique, :room]).pid == next
+    end
+  end
+
   describe "a child that waits to reply" do
     test "gets casts and messages in a stop, and no new call", %{a: a, b: b} = context do
-      old = start(a, context, [])
+      old = start(a, context, in_terminate: {:erlang, :self, []})
       close_with_open_call(context, old)
       spectator = spawn_call(b, context.book, {:add, :call})
       Lab.await(fn -> Test.call(b, Delivery, :is_asleep, [spectator]) end)
@@ -124,6 +173,39 @@ defmodule Holt.ViaFaultsTest do
       :ok = Test.call(b, Holt, :cast, [via(:room), {:wake, :woken}])
       Lab.await(fn -> results(context.book) == [:woken, :ok] end)
       assert node(Test.call(b, GenServer, :whereis, [via(:room)])) == b
+    end
+
+    test "takes three that complete no reply, unless it saves", %{a: a, b: b} = context do
+      old = start(a, context, [])
+      close_with_open_call(context, old)
+      assert nodes_of_late_casts(context, old) == [a, a, a, b, b, b]
+    end
+
+    test "takes any number that complete replies", %{a: a, b: b, book: book} = context do
+      old = start(a, context, [])
+      close_with_open_call(context, old, 10)
+
+      for count <- 1..10 do
+        :ok = Test.call(b, Holt, :cast, [via(:room), :wake_one])
+        Lab.await(fn -> results(book) == List.duplicate(:woken, count) end)
+      end
+    end
+
+    @tag :extended
+    test "takes any number if it hands over its state", %{a: a, book: book} = context do
+      options = [name: Lab.Handing, handoff: true, distribution: :local, handoff_ms: 60_000]
+      sup = Test.call(a, ByVia, :unlinked, [Holt.Supervisor, :start_link, [options]])
+      spec = Room.spec(key: :room, ledger: context.ledger)
+      {:ok, pid} = Test.call(a, Holt.Supervisor, :start_child, [Lab.Handing, spec])
+      spawn_call(a, book, :await)
+      Lab.await(fn -> Test.call(a, GenServer, :call, [pid, :waiting]) == 1 end)
+      Test.call(a, :erlang, :spawn, [GenServer, :stop, [sup]])
+      Lab.await(fn -> Test.call(a, :holt_gate, :is_closed, [pid]) end)
+
+      Test.call(a, ByVia, :send_all, [via(:room), 1..10])
+      Lab.await(fn -> handled(context) == Enum.to_list(1..10) end)
+      :ok = Test.call(a, Holt, :cast, [via(:room), {:wake, :woken}])
+      Lab.await(fn -> results(book) == [:woken] and not Test.call(a, Process, :alive?, [sup]) end)
     end
 
     test "reaches another such child from the handler of a cast", %{a: a, b: b} = context do
@@ -142,22 +224,23 @@ defmodule Holt.ViaFaultsTest do
 
     @tag :extended
     test "gets them as a singleton with a lease too", %{a: a, book: book} = context do
-      path = Path.join(System.tmp_dir!(), "holt-lease-#{System.pid()}.db")
-      on_exit(fn -> Enum.each(Path.wildcard(path <> "*"), &File.rm/1) end)
-      child = Map.put(Room.spec(key: :room, ledger: context.ledger), :shutdown, 60_000)
-      options = [child: child, store: :holt_ct_sqlite.store(path)]
-      tree = Test.call(a, ByVia, :unlinked, [Holt.Singleton, :start_link, [options]])
-      {:ok, pid} = Test.call(a, Holt.Singleton, :await, [:room, 60_000])
-      call = [book, Holt.Singleton, :call, [:room, :await, :infinity]]
-      Test.call(a, :erlang, :spawn, [Lab, :note, call])
-      Lab.await(fn -> Test.call(a, GenServer, :call, [pid, :waiting]) == 1 end)
-
-      # Callers find the child before its tree knows of it, and a stop ends a start at once.
-      Lab.await(fn -> pid in below(a, tree) end)
-      Test.call(a, :erlang, :spawn, [GenServer, :stop, [tree]])
-      Lab.await(fn -> Test.call(a, :holt_gate, :is_closed, [pid]) end)
+      stop_leased_with_open_call(context)
       :ok = Test.call(a, Holt.Singleton, :cast, [:room, {:wake, :woken}])
       Lab.await(fn -> results(book) == [:woken] end)
+    end
+
+    @tag :extended
+    test "takes three as a singleton with a lease too", %{a: a} = context do
+      {pid, tree, options} = stop_leased_with_open_call(context)
+      for n <- 1..6, do: :ok = Test.call(a, Holt.Singleton, :cast, [:room, {:add, n}])
+      Lab.await(fn -> length(handled(context)) >= 3 and not is_ajar(a, pid) end, 30_000)
+      assert handled(context) == [1, 2, 3]
+
+      Test.call(a, :erlang, :send, [pid, {:wake, :woken}])
+      Lab.await(fn -> not Test.call(a, Process, :alive?, [tree]) end)
+      next = Test.call(a, ByVia, :unlinked, [Holt.Singleton, :start_link, [options]])
+      Lab.await(fn -> handled(context) == Enum.to_list(1..6) end)
+      :ok = Test.call(a, GenServer, :stop, [next])
     end
 
     @tag handoff_ms: 5000, extended: true
@@ -275,19 +358,73 @@ defmodule Holt.ViaFaultsTest do
     end)
   end
 
-  defp close_with_open_call(%{a: a, b: b, book: book}, pid) do
-    Lab.await(fn -> Test.call(b, GenServer, :whereis, [via(:room)]) == pid end)
-    spawn_call(b, book, :await)
+  # Returns the keeper, which holds the next start back before that takes its name.
+  defp restart_until_held(%{a: a, b: b, book: book} = context) do
+    options = [key: :room, ledger: context.ledger, in_init: {Room, :await_reading, [book]}]
+    spec = %{id: :room, start: {Room, :start_when_told, [options]}}
+    Test.call(a, :erlang, :spawn, [Holt.Supervisor, :start_child, [Lab.Unique, spec]])
+    pid = await_held(context, 1)
+    Test.call(a, :erlang, :send, [pid, :reading])
+    Lab.await(fn -> Test.call(b, Holt.Supervisor, :count_children, [Lab.Unique]).active == 1 end)
+
+    Lab.set(a, :held, book)
+    Test.call(a, Process, :exit, [pid, :kill])
+    Lab.await(fn -> length(held(book)) == 2 end)
+    Lab.await(fn -> Test.call(b, GenServer, :whereis, [via(:room)]) == nil end)
+    List.last(held(book))
+  end
+
+  # Returns when a `Room.sender/1` has made these requests.
+  defp queue(sender, requests) do
+    for request <- requests, do: Test.call(node(sender), :erlang, :send, [sender, request])
+    idle = [current_function: {Room, :sender, 1}, message_queue_len: 0, status: :waiting]
+    info = [sender, Keyword.keys(idle)]
+    Lab.await(fn -> Test.call(node(sender), Process, :info, info) == idle end)
+  end
+
+  # Casts six times, ends the open call once no more casts get through, and returns where they ran.
+  defp nodes_of_late_casts(%{a: a, b: b, book: book}, pid) do
+    ran_on = fn -> Keyword.get_values(Lab.notes(book), :ran_on) end
+    cast = {via(:room), {:run, {Room, :note_node_after, [0, book]}}}
+    Test.call(b, Delivery, :cast_all, [Holt, List.duplicate(cast, 6)])
+    Lab.await(fn -> length(ran_on.()) == 6 or (ran_on.() != [] and not is_ajar(b, pid)) end)
+    Test.call(a, :erlang, :send, [pid, {:wake, :woken}])
+    Lab.await(fn -> length(ran_on.()) == 6 end)
+    ran_on.()
+  end
+
+  defp is_ajar(node, pid), do: Test.call(node, :holt_gate, :is_ajar, [pid])
+
+  defp stop_leased_with_open_call(%{a: a, book: book} = context) do
+    path = Path.join(System.tmp_dir!(), "holt-lease-#{System.pid()}-#{context.line}.db")
+    on_exit(fn -> Enum.each(Path.wildcard(path <> "*"), &File.rm/1) end)
+    child = Map.put(Room.spec(key: :room, ledger: context.ledger), :shutdown, 60_000)
+    options = [child: child, store: :holt_ct_sqlite.store(path)]
+    tree = Test.call(a, ByVia, :unlinked, [Holt.Singleton, :start_link, [options]])
+    {:ok, pid} = Test.call(a, Holt.Singleton, :await, [:room, 60_000])
+    call = [book, Holt.Singleton, :call, [:room, :await, :infinity]]
+    Test.call(a, :erlang, :spawn, [Lab, :note, call])
     Lab.await(fn -> Test.call(a, GenServer, :call, [pid, :waiting]) == 1 end)
+
+    # Callers find the child before its tree knows of it, and a stop ends a start at once.
+    Lab.await(fn -> pid in below(a, tree) end)
+    Test.call(a, :erlang, :spawn, [GenServer, :stop, [tree]])
+    Lab.await(fn -> Test.call(a, :holt_gate, :is_closed, [pid]) end)
+    {pid, tree, options}
+  end
+
+  defp close_with_open_call(%{a: a, b: b, book: book}, pid, count \\ 1) do
+    Lab.await(fn -> Test.call(b, GenServer, :whereis, [via(:room)]) == pid end)
+    for _ <- 1..count, do: spawn_call(b, book, :await)
+    Lab.await(fn -> Test.call(a, GenServer, :call, [pid, :waiting]) == count end)
     Test.call(a, :erlang, :spawn, [Supervisor, :terminate_child, [:holt_test_app, Lab.Unique]])
     Lab.await(fn -> Enum.all?([a, b], &Test.call(&1, :holt_gate, :is_closed, [pid])) end)
   end
 
   # Returns the process of this start, once both nodes show its name.
   defp await_held(%{a: a, b: b, book: book}, number) do
-    held = fn -> for {:held, pid} <- Lab.notes(book), do: pid end
-    Lab.await(fn -> length(held.()) == number end)
-    pid = List.last(held.())
+    Lab.await(fn -> length(held(book)) == number end)
+    pid = List.last(held(book))
 
     Lab.await(fn ->
       Enum.all?([a, b], &(Test.call(&1, GenServer, :whereis, [via(:room)]) == pid))
@@ -301,6 +438,7 @@ defmodule Holt.ViaFaultsTest do
     Lab.await(fn -> length.() == {:message_queue_len, count} end)
   end
 
+  defp held(book), do: for({:held, pid} <- Lab.notes(book), do: pid)
   defp results(book), do: for({:result, result} <- Lab.notes(book), do: result)
   defp handled(%{b: b, ledger: ledger}), do: Test.call(b, Ledger, :read, [ledger, :room])
 end

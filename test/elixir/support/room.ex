@@ -4,7 +4,8 @@ defmodule Lab.Room do
   A server with a via name that writes each item to a ledger.
 
   Options: `key`, `ledger`, and hooks of the form `{m, f, a}`: `in_init`, `after_init` and
-  `in_terminate`. The call `:await` gets its reply from the cast or message `{:wake, reply}`.
+  `in_terminate`. The call `:await` gets its reply from the cast or message `{:wake, reply}`, or
+  the latest such call from `:wake_one`.
   """
   use GenServer
   import Lab.ByVia, only: [via: 1]
@@ -26,6 +27,24 @@ defmodule Lab.Room do
       send(book, {:held, self()})
       receive do: (order when order in [:go, :fail] -> order == :go || exit(:no_database))
     end
+  end
+
+  @doc "For `in_init`: reports to a book, and goes on when it has the message `:reading`."
+  def await_reading(book) do
+    send(book, {:held, self()})
+    receive do: (order when order in [:reading, :fail] -> order == :reading || exit(:no_reading))
+  end
+
+  @doc "A start function that first waits for `:go`, if the setting `:held` has a book."
+  def start_when_told(options) do
+    with book when is_pid(book) <- Application.get_env(:lab, :held), do: hold_on(node(), book)
+    start_link(options)
+  end
+
+  @doc "Makes each request `{function, request}` to a room that it is sent."
+  def sender(key) do
+    receive do: ({function, request} -> :ok = apply(Holt, function, [via(key), request]))
+    sender(key)
   end
 
   @doc "For `in_init`: takes a moment, and fails while its node's setting `:database` is `:late`."
@@ -82,6 +101,9 @@ defmodule Lab.Room do
     for from <- room.waiting, do: GenServer.reply(from, reply)
     {:noreply, %{room | waiting: []}}
   end
+
+  def handle_cast(:wake_one, %{waiting: [from | others]} = room),
+    do: GenServer.reply(from, :woken) && {:noreply, %{room | waiting: others}}
 
   @impl true
   def handle_info(request, room), do: handle_cast(request, room)

@@ -1,0 +1,160 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @private
+%% @doc Lends queued plain messages to a successor that is in its `init', which may wait for one.
+%%
+%% A lent message stays in its queue until the keeper says how the start has ended.  After a success
+%% it counts as delivered, even if the process has crashed since.  After a failure the next start
+%% gets it.  A cast is never lent, and neither is what its sender has queued behind it.
+%%
+%% ```
+%%   courier   watches the start, and waits for its outcome                 lend/3
+%%   outbox    sends what is in the queue, and what is added meanwhile      extend/2
+%% '''
+%%
+%% A process that delivers one message without a queue, as for a C program, does both.
+-module(holt_loan).
+
+%% For couriers
+-export([lend/3]).
+%% For the outbox
+-export([new/1, extend/2, settle/3]).
+
+-export_type([loan/0, source/0]).
+
+-include_lib("kernel/include/logger.hrl").
+-include("core/holt_outbox.hrl").
+
+%% A courier has to notice within about this time that it is recalled.
+-define(CHECK_MS, 1000).
+
+-record(loan, {
+    borrower :: pid(),
+    numbers = #{} :: #{Number :: non_neg_integer() => []},
+    %% The senders that have a cast in the queue which was not lent.
+    stopped = #{} :: #{Sender :: pid() => []}
+}).
+
+-opaque loan() :: #loan{}.
+-type source() :: {queue, holt_target:target()} | {message, term()}.
+%% `kept': the process has started with what was lent.  `left': it has that, but its start goes on.
+%% `returned': it has not started, or nothing was lent.
+-type result() :: kept | left | returned.
+
+%% @doc Lends messages to a process until its start has ended.
+-spec lend(source(), holt_starting:doubt(), holt_deadline:deadline()) -> result().
+lend(Source, {Pid, {Registry, Key}, _Children}, Deadline) ->
+    Alias = alias(),
+    Watch = {node(Pid), holt_starting, watch, [Pid, Registry, Key, Alias]},
+    Result =
+        case holt_remote:multicall([Watch], min(?CHECK_MS, holt_deadline:left(Deadline))) of
+            [{ok, {ok, Keeper}}] -> lend(Source, Pid, {Keeper, Alias}, Deadline);
+            [_NotInInitOrUnknown] -> returned
+        end,
+    _ = unalias(Alias),
+    receive
+        {Alias, _LateOutcome} -> Result
+    after 0 -> Result
+    end.
+
+-spec lend(source(), pid(), {Keeper :: pid(), reference()}, holt_deadline:deadline()) -> result().
+lend(Source, Pid, {Keeper, Alias}, Deadline) ->
+    Monitor = monitor(process, Keeper),
+    Result =
+        case begin_loan(Source, Pid) of
+            true -> await_outcome(Source, Pid, {Monitor, Alias}, Deadline);
+            false -> returned
+        end,
+    true = demonitor(Monitor, [flush]),
+    Result.
+
+-spec begin_loan(source(), pid()) -> boolean().
+begin_loan({queue, _Target}, Pid) -> ok =:= gen_server:cast(holt_outbox, {lend, self(), Pid});
+begin_loan({message, Message}, Pid) -> is_plain(Message) andalso send(Pid, Message).
+
+%% A recalled courier leaves the messages with the process, since its node is about to pass the
+%% queue on and they would arrive twice.
+-spec await_outcome(source(), pid(), {reference(), reference()}, holt_deadline:deadline()) ->
+    result().
+await_outcome(Source, Pid, {Monitor, Alias} = Watch, Deadline) ->
+    Ms = holt_deadline:left(Deadline),
+    Await = fun({Tag, _MaxMs}) ->
+        receive
+            {Alias, {started, Pids}} -> kept_if(lists:member(Pid, Pids));
+            {Alias, failed} -> returned;
+            {'DOWN', Monitor, process, _, _} -> returned;
+            {Tag, changed} -> again
+        after min(Ms, ?CHECK_MS) -> again
+        end
+    end,
+    case {is_recalled(Source), Ms > 0 andalso holt_remote:is_linked(node(Pid))} of
+        {true, _} ->
+            left;
+        {false, false} ->
+            returned;
+        {false, true} ->
+            case holt_wait:subscribed(topic(Source, Pid), Await) of
+                again -> await_outcome(Source, Pid, Watch, Deadline);
+                Result -> Result
+            end
+    end.
+
+-spec kept_if(boolean()) -> result().
+kept_if(true) -> kept;
+kept_if(false) -> returned.
+
+-spec is_recalled(source()) -> boolean().
+is_recalled({queue, Target}) -> holt_backlog:standing(Target, self()) =:= recalled;
+is_recalled({message, _}) -> false.
+
+-spec topic(source(), pid()) -> holt_wait:topic().
+topic({queue, Target}, _Pid) -> holt_backlog:topic(Target, self());
+topic({message, _}, Pid) -> {holt_heartbeat, node(Pid)}.
+
+-spec new(Borrower :: pid()) -> loan().
+new(Pid) ->
+    #loan{borrower = Pid}.
+
+%% @doc Sends those of the next casts of a queue that may be lent.
+-spec extend([#cast{}], loan()) -> loan().
+extend(Casts, Loan) ->
+    lists:foldl(fun add/2, Loan, Casts).
+
+-spec add(#cast{}, loan()) -> loan().
+add(#cast{sender = Sender}, #loan{stopped = Stopped} = Loan) when is_map_key(Sender, Stopped) ->
+    Loan;
+add(#cast{message = Message, sender = Sender, number = Number}, Loan) ->
+    case is_plain(Message) andalso send(Loan#loan.borrower, Message) of
+        true -> Loan#loan{numbers = (Loan#loan.numbers)#{Number => []}};
+        false -> Loan#loan{stopped = (Loan#loan.stopped)#{Sender => []}}
+    end.
+
+%% @doc Returns the numbers of the casts that a process has.  An outbox that is stopping may not
+%% have read its courier's last request, and so have an earlier loan or none.
+-spec settle({kept | left, Borrower :: pid()}, loan() | none, Instance :: atom()) ->
+    #{non_neg_integer() => []}.
+settle({How, Pid}, #loan{borrower = Pid, numbers = Numbers}, Instance) ->
+    case How =:= left andalso Numbers =/= #{} andalso holt_log:may_say(Instance, messages) of
+        true ->
+            ?LOG_WARNING(
+                "holt: ~ts: this node stops while ~p is in its init with ~b messages from here, "
+                "which are lost if that start fails",
+                [holt_log:instance(Instance), Pid, map_size(Numbers)],
+                holt_log:meta()
+            );
+        false ->
+            ok
+    end,
+    Numbers;
+settle(_Result, _EarlierOrNone, _Instance) ->
+    #{}.
+
+-spec is_plain(Message :: term()) -> boolean().
+is_plain({'$gen_cast', _}) -> false;
+is_plain(_Message) -> true.
+
+%% The process may have started, and be moving on already.
+-spec send(pid(), Message :: term()) -> boolean().
+send(Pid, Message) ->
+    IsSent = holt_gate:enter(Pid) andalso erlang:send(Pid, Message, [noconnect, nosuspend]) =:= ok,
+    ok = holt_gate:leave(),
+    IsSent.
