@@ -8,6 +8,7 @@
 -export([note_loss/3, has_lost/2, has_lost_any/1, note_loser/2, is_loser/1]).
 -export([note_link/2, linked_to/1, note_registrations/2, registrations/1]).
 -export([note_abandoned/1, is_abandoned/1, note_hang/1, has_hung/1]).
+-export([note_first_start/2, forget_first_start/1]).
 -export([moving/3, note_move/3, above/1, moved_child/1, moved_holder/2]).
 
 -export_type([moving/0]).
@@ -67,6 +68,29 @@ note_hang(Keeper) ->
 -spec has_hung(Keeper :: pid()) -> boolean().
 has_hung(Keeper) ->
     has({hung, Keeper}).
+
+%% @doc Notes a choice about a new child unless there is one, and returns the one that stands.
+-spec note_first_start(Key :: tuple(), Choice) -> {IsOwn :: boolean(), Choice}.
+note_first_start(Key, Choice) ->
+    try ets:insert_new(?MODULE, {{first_start, Key}, holt_deadline:new(?LIFETIME_MS), Choice}) of
+        true ->
+            {true, Choice};
+        false ->
+            case find({first_start, Key}) of
+                [Earlier] -> {false, Earlier};
+                [] -> note_first_start(Key, Choice)
+            end
+    catch
+        error:badarg -> {false, Choice}
+    end.
+
+-spec forget_first_start(Key :: tuple()) -> ok.
+forget_first_start(Key) ->
+    try ets:delete(?MODULE, {first_start, Key}) of
+        true -> ok
+    catch
+        error:badarg -> ok
+    end.
 
 %% @doc Marks a process, or the keeper of one, that holt is stopping.
 -spec condemn(pid()) -> ok.

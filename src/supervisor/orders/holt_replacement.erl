@@ -60,7 +60,7 @@ replace(Name, Id, Child, Holders) ->
         asked => maps:get(asked, Child, []) ++ Holders,
         replaces => maps:get(replaces, Child, []) ++ Yielded
     },
-    case holt_orders:obey(Name, Id, {start, Request}) of
+    case holt_orders:start_here(Name, Id, Request) of
         {done, Started, Seq} when Seq > 0, Yielded =/= [] ->
             %% A member that saw the end before the new record would take the name for free.
             _ = holt_replica:barrier(Name, ?SPREAD_MS),
