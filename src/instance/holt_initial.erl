@@ -32,7 +32,7 @@ start_all(Root, #{name := Name, children := #{children := Specs, in_background :
     start_later(Root, Name, Specs);
 start_all(Root, #{name := Name, children := #{children := Specs, ids := unique, names := none}}) ->
     ok = holt_static:start(Root, Name),
-    case start_each(Name, Specs) of
+    case holt_listing:asking_once(fun() -> start_each(Name, Specs) end) of
         ok ->
             {ok, Root};
         {later, Rest} ->
@@ -80,7 +80,7 @@ wait(Name, Specs) ->
     try
         _ = holt_supervisor:wait_for_quorum(Name, infinity),
         ok = holt_orders:await_ready(Name),
-        start_each(Name, unfinished(Specs))
+        holt_listing:asking_once(fun() -> start_each(Name, unfinished(Specs)) end)
     of
         ok ->
             ok;

@@ -4,11 +4,14 @@
 %% during a deploy.
 -module(holt_listing).
 
--export([of_member/1, is_listed/3, is_listed_by/3]).
+-export([of_member/1, is_listed/3, is_listed_by/3, asking_once/1]).
 
 -export_type([listed/0]).
 
 -define(ASK_MS, 5000).
+
+%% In the dictionary of a process that asks each member once: the lists that it has got.
+-define(LISTS, '$holt_listing').
 
 -type listed() :: {Id :: term(), holt_child:child()}.
 
@@ -17,12 +20,32 @@
 of_member({Name, Node}) when Node =:= node() ->
     #{children := Specs} = holt_children:config(Name),
     [{Id, Child} || Spec <- Specs, {ok, Id, Child} <- [holt_child:new(Spec, #{ids => unique})]];
-of_member({Name, Node}) ->
-    #{children := Specs} = holt_remote:rpc(Node, holt_children, config, [Name], ?ASK_MS),
-    Parse = fun(Spec) ->
-        holt_remote:rpc(Node, holt_child, new, [Spec, #{ids => unique}], ?ASK_MS)
-    end,
-    [{Id, Child} || Spec <- Specs, {ok, Id, Child} <- [Parse(Spec)]].
+of_member(Member) ->
+    case get(?LISTS) of
+        undefined ->
+            ask(Member);
+        #{Member := Listed} ->
+            Listed;
+        #{} = Lists ->
+            Listed = ask(Member),
+            _ = put(?LISTS, Lists#{Member => Listed}),
+            Listed
+    end.
+
+%% Only a member's own node has the code that turns its options into specifications.
+-spec ask(holt_nif:member()) -> [listed()].
+ask({_Name, Node} = Member) ->
+    holt_remote:rpc(Node, ?MODULE, of_member, [Member], ?ASK_MS).
+
+%% @doc Runs a function that starts many static children, and asks no member twice for its list.
+-spec asking_once(fun(() -> Result)) -> Result.
+asking_once(Fun) ->
+    _ = put(?LISTS, #{}),
+    try
+        Fun()
+    after
+        erase(?LISTS)
+    end.
 
 -spec is_listed(Id :: term(), holt_child:child(), [listed()]) -> boolean().
 is_listed(Id, Child, Listed) ->
