@@ -49,6 +49,66 @@ defmodule Holt.BootingTest do
     assert entities.() == before
   end
 
+  test "a booted caller waits for members to boot, and a booting one does not" do
+    cluster = Test.start_cluster(2, children: [])
+    [first, second] = cluster.nodes
+    tree = Booting.tree() ++ [%{id: :wait, start: {Booting, :await_members, [2]}}]
+    boots = for node <- cluster.nodes, do: Task.async(fn -> Booting.begin(node, tree) end)
+    Task.await_many(boots, :infinity)
+    Booting.finish(first, first)
+    await_weights(first, [first], %{first => 1, second => 0})
+
+    await = &Test.call(first, :holt_cluster, :await_ready, [&1, [members: 2, timeout: &2]])
+    assert await.(Lab.Names, 60_000) == :ok
+    assert await.(Lab.Seat, 60_000) == :ok
+    assert await.(Lab.Unique, 300) == {:error, :timeout}
+    Lab.await(fn -> Test.call(first, :holt_cluster, :is_ready, [[members: 2]]) end)
+
+    Booting.finish(first, second)
+    assert await.(Lab.Unique, 60_000) == :ok
+    assert homes(first, :child, 1..30) == Enum.sort(cluster.nodes)
+  end
+
+  test "a booted and a booting node that start one id run one start function" do
+    {_cluster, old, new} = beside_booted()
+    book = Lab.book(old)
+    starting = fn -> for {:starting, id, keeper} <- Lab.notes(book), do: {id, keeper} end
+    start = &[book, :holt_supervisor, :start_child, [Lab.Unique, Booting.slow(&1, book)]]
+
+    # Each node comes first for half of the ids.
+    {early, late} = Enum.unzip(for id <- 1..24, do: List.to_tuple(order(id, old, new)))
+    for {node, id} <- early, do: Test.call(node, :erlang, :spawn, [Lab, :note, start.(id)])
+    Lab.await(fn -> length(starting.()) == 24 end)
+    for {node, id} <- late, do: Test.call(node, :erlang, :spawn, [Lab, :note, start.(id)])
+
+    # A second start shows as a request in the mailbox of the first one's keeper.
+    is_asked = &(Test.call(node(&1), Process, :info, [&1, :messages]) != {:messages, []})
+    Lab.await(fn -> length(starting.()) > 24 or Enum.all?(starting.(), &is_asked.(elem(&1, 1))) end)
+    assert Enum.sort(for {id, _} <- starting.(), do: id) == Enum.to_list(1..24)
+    assert Enum.any?(starting.(), fn {_, keeper} -> node(keeper) == new end)
+
+    for {_, keeper} <- starting.(), do: Test.call(old, :erlang, :send, [keeper, :go])
+    results = fn -> Enum.frequencies(for {:result, result} <- Lab.notes(book), do: kind(result)) end
+    Lab.await(fn -> results.() == %{ok: 24, already_started: 24} end)
+  end
+
+  test "a boot reads a peer's static children once, however many are ignored" do
+    cluster = Test.start_cluster(1, children: [])
+    [old] = cluster.nodes
+    book = Lab.book(old)
+    tree = Booting.tree(unique: [children: for(id <- 1..24, do: {Booting, {id, book}})])
+    :ok = Test.call(old, Lab.Boot, :start, [tree])
+    new = Test.add_node(cluster, children: [])
+    before = length(Lab.notes(book))
+    assert Test.call(new, Lab.Boot, :start, [tree]) == :ok
+
+    # The old node also reads its own list after a change of members.
+    notes = Enum.drop(Lab.notes(book), before)
+    starts = Enum.count(notes, &match?({id, ^old} when is_integer(id), &1))
+    assert starts > 6
+    assert Enum.count(notes, &(&1 == {:read, old})) <= 5 * 24
+  end
+
   test "a static child that fails on the nodes that do not list it starts on one that does" do
     cluster = Test.start_cluster(2, children: Booting.tree())
     new = Test.add_node(cluster, children: [], env: [lab: [topics: true]])
@@ -93,7 +153,7 @@ defmodule Holt.BootingTest do
     homes(staying, :child, 1..40)
     new = Test.add_node(cluster, children: [])
     Booting.begin(new, Booting.tree() ++ [Lab.Deploy.singleton(1)])
-    Lab.ready([new | cluster.nodes], [Lab.Unique])
+    for node <- [new | cluster.nodes], do: await_members(node, [Lab.Unique], 4)
 
     :ok = Test.shutdown(stopped)
     :ok = Test.kill(killed)
@@ -188,8 +248,13 @@ defmodule Holt.BootingTest do
     able = %{old => :able, new => :able}
     Lab.await(fn -> Test.call(old, :holt_attributes, :statuses, [supervisor]) == able end)
 
-    for name <- [Lab.Unique, Lab.Dynamic],
-        do: :ok = Test.call(old, :holt_cluster, :await_ready, [name, [members: 2]])
+    await_members(old, [Lab.Unique, Lab.Dynamic], 2)
+  end
+
+  # This counts booting members too.
+  defp await_members(node, names, count) do
+    for name <- names,
+        do: :ok = Test.call(node, :holt_replica, :await_ready, [name, %{members: count}, 60_000])
   end
 
   # Requests keep coming to the old node while the new one joins.
@@ -245,6 +310,12 @@ defmodule Holt.BootingTest do
     for node <- nodes,
         do: Lab.await(fn -> Booting.on(via, node, Booting, :weights, []) == weights end)
   end
+
+  defp order(id, old, new) when rem(id, 2) == 0, do: [{old, id}, {new, id}]
+  defp order(id, old, new), do: [{new, id}, {old, id}]
+
+  defp kind({:ok, _pid}), do: :ok
+  defp kind({:error, {reason, _pid}}), do: reason
 
   defp homes(node, kind, ids), do: Test.call(node, Booting, :homes, [kind, ids])
   defp count(node, id), do: Test.call(node, :holt_entity, :call, [Lab.Seat, id, :count])

@@ -114,6 +114,26 @@ defmodule Lab.Booting do
   def consumer(topic, book, otherwise),
     do: %{id: topic, start: {__MODULE__, :start_consumer, [topic, book, otherwise]}}
 
+  @doc "A child whose start reports to a book, and then waits for `:go`."
+  def slow(id, book), do: %{id: id, start: {__MODULE__, :start_slow, [id, book]}}
+
+  def start_slow(id, book) do
+    send(book, {:starting, id, self()})
+    receive do: (:go -> Lab.Worker.start_link(key: id))
+  end
+
+  @doc "For the option `children`: a child that is ignored. Reading the list reports to a book."
+  def child_spec({id, book}) do
+    send(book, {:read, node()})
+    consumer(id, book, :ignore)
+  end
+
+  @doc "A last step of a tree, which waits for the other members."
+  def await_members(count) do
+    :ok = :holt_cluster.await_ready(Lab.Unique, members: count, timeout: 60_000)
+    :ignore
+  end
+
   def start_consumer(topic, book, otherwise) do
     send(book, {topic, node()})
     if Application.get_env(:lab, :topics), do: Lab.Worker.start_link(key: topic), else: otherwise
