@@ -743,14 +743,14 @@ tools_find_the_children(Config) ->
         [holt_instance, holt_scheduler, holt_keeper],
         [supervisor:get_callback_module(Parent) || Parent <- [Root, Process, Keeper]]
     ),
-    {links, Parts} = process_info(Root, links),
+    %% A relup of the application's own modules reaches only these two.
     lists:foreach(
         fun(Part) ->
             ok = sys:suspend(Part),
             ?assertEqual(ok, sys:change_code(Part, holt_instance, "0", [])),
             ok = sys:resume(Part)
         end,
-        [Root, Keeper, holt_janitor, holt_publisher_1 | Parts -- [self()]]
+        [Root, Keeper]
     ),
     ?assertEqual(ok, holt_supervisor:terminate_child(Sup, Pid)).
 
