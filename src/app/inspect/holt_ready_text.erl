@@ -50,8 +50,8 @@ text({refused, Node}) ->
     );
 text({no_answer, Node}) ->
     io_lib:format("~ts runs, but does not answer in time", [Node]);
-text({release_too_old, Node}) ->
-    holt_release:advice(Node);
+text({Why, _Node} = Refusal) when Why =:= release_too_old; Why =:= release_too_new ->
+    holt_release:advice(Refusal);
 text({restarting, Name}) ->
     [holt_log:instance(Name), " is restarting"];
 text({admitting_voter, Name}) ->

@@ -20,7 +20,7 @@
 %% '''
 -module(holt_links).
 
--export([new/1, meet/2, hello/4, refuse/3, refuse_release/3, down/3, part/2, alone/1]).
+-export([new/1, meet/2, hello/4, refuse/3, refuse_release/4, down/3, part/2, alone/1]).
 -export([node_silent/3, node_back/2]).
 -export([send/3, pack/3, is_lost/2, received/2, reload_loss/1]).
 -export([carry/2, put/3, take/2, brought/3, silent/2, is_carried/2]).
@@ -90,12 +90,12 @@ hello(Member, Pid, Bytes, #links{name = Name} = Links) ->
             {false, know(Refused, Member, Links)}
     end.
 
-%% @doc Refuses a member whose release is too old.  It may have accepted a hello of this one
-%% already, so it is told that this one has left.
--spec refuse_release(member(), pid(), links()) -> links().
-refuse_release({_, Node} = Member, Pid, Links) ->
+%% @doc Refuses a member for its release.  It may have accepted a hello of this one already, so it
+%% is told that this one has left.
+-spec refuse_release(release_too_old | release_too_new, member(), pid(), links()) -> links().
+refuse_release(Why, {_, Node} = Member, Pid, Links) ->
     _ = send(Pid, {holt_leave, self()}, Links),
-    ok = holt_release:warn(Node),
+    ok = holt_release:warn({Why, Node}),
     part(Member, Links).
 
 -spec know(holt_nif:peer() | {refused | invalid, atom()}, member(), links()) -> links().

@@ -9,7 +9,7 @@
 -export_type([member/0]).
 
 -type reason() ::
-    {release_too_old, node()}
+    holt_release:refusal()
     | {not_synchronized, Instance :: atom(), [node()]}
     | {admitting_voter | restarting, Instance :: atom()}.
 -type member() :: #{member := holt_nif:member(), sight := atom(), is_synchronized := boolean()}.
@@ -21,7 +21,7 @@ reasons(Name, Behind) ->
     case {holt_release:blockers(Name), lists:usort(Behind)} of
         {[], []} -> of_vote(Name);
         {[], Nodes} -> [{not_synchronized, Name, Nodes}];
-        {TooOld, _} -> [{release_too_old, Node} || Node <- TooOld]
+        {Refusals, _} -> Refusals
     end.
 
 %% A deploy stops the next node once this one is ready, so this one needs its vote by then.
