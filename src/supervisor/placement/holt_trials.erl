@@ -114,7 +114,7 @@ add(Name, Move) ->
 tried(Name, Move) ->
     [member(Name, Entry) || Entry <- maps:get(tried, Move, [])].
 
-%% A record that release 0.3.0 has written lists nodes.
+%% A record in a snapshot may list nodes instead of members.
 -spec member(Name :: atom(), node() | holt_nif:member()) -> holt_nif:member().
 member(Name, Node) when is_atom(Node) -> {Name, Node};
 member(_Name, Member) -> Member.
