@@ -106,8 +106,7 @@ serve(Request, From, Name, _Contests) ->
 serve({claim, Key, Value, Pid, How}, From, Name) when
     is_binary(Value), is_pid(Pid), ?IS_CLAIM(How)
 ->
-    %% The caller may run a release that does not wrap values.
-    reply(From, holt_nif:claim(Name, Key, holt_value:wrap(Value), Pid, How));
+    reply(From, holt_nif:claim(Name, Key, Value, Pid, How));
 serve({unregister, Key, Caller}, From, Name) when is_pid(Caller) ->
     reply(From, unregister(Name, Key, Caller));
 serve({update, Key, Pid, Fun}, From, Name) when node(Pid) =:= node(), is_function(Fun, 1) ->

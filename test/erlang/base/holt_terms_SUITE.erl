@@ -227,14 +227,13 @@ undecodable_group_metadata(Config) ->
         Sorted(call(B, holt_group, members, [Scope, room]))
     end).
 
-%% Records as a release wrote them that does not wrap arguments.
+%% A member of another OTP release may have packed arguments that this VM cannot decode.
 undecodable_child_arguments(_Config) ->
+    Start = {m, f, {holt_encoded, <<131, 108, 1:32, ?TWICE, 106>>}},
     lists:foreach(
         fun({More, Restart}) ->
-            Record = term_to_binary(list_to_tuple([self(), m, f, [<<"here">>] | More])),
-            Foreign = binary:replace(Record, <<109, 4:32, "here">>, <<?TWICE>>),
-            {State, Child} = holt_child:decode(Foreign),
-            Start = {m, f, {holt_encoded, <<131, 108, 1:32, ?TWICE, 106>>}},
+            Record = term_to_binary(list_to_tuple([self() | tuple_to_list(Start)] ++ More)),
+            {State, Child} = holt_child:decode(Record),
             ?assertEqual(self(), State),
             ?assertMatch(#{start := Start, restart := Restart}, Child),
             ?assertEqual({State, Child}, holt_child:decode(holt_child:encode(State, Child)))
