@@ -47,8 +47,7 @@ holt_actor_may_vote(uint64_t actor)
 }
 
 /* A BEAM node with the setting `hosting: false` is call-only.  Its ids are
- * those of a daemon without a vote, for which release 0.6.0 takes it, and have
- * the ten highest bits set. */
+ * those of a daemon without a vote, and have the ten highest bits set. */
 #define HOLT_ACTOR_CALL_ONLY_MARK UINT64_C(0xffc0000000000000)
 
 static inline bool

@@ -3,13 +3,13 @@
 %% @doc Encoding and decoding of replicated values.
 %%
 %% A peer parses each value and refuses the whole delta if it cannot.  So a term is stored in the
-%% external format only if it is portable: protocol version 1 accepts it and every supported OTP
+%% external format only if it is portable: the wire protocol accepts it and every supported OTP
 %% release decodes it.  Any other term (a native record, deeply nested closures, a future tag) is
 %% stored as opaque bytes inside the portable term `{holt_encoded, Bytes}'.
 %%
 %% The wrapper is written with the tag of large tuples, which `term_to_binary/1' never uses for a
 %% pair, so no value of a user is mistaken for it.  A node that cannot decode a value reads it as
-%% `{holt_encoded, Bytes}'; so do holtd and releases that do not know the wrapper.
+%% `{holt_encoded, Bytes}', and so does holtd.
 -module(holt_value).
 
 -include_lib("kernel/include/logger.hrl").

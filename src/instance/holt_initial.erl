@@ -88,7 +88,7 @@ wait(Name, Specs) ->
             pause(Name, Rest);
         {failed, Spec, Reason, Rest} ->
             ok = log_failure(Name, Spec, Reason),
-            %% A member of an earlier release does not keep a singleton whose first start fails.
+            %% A failed start may have left no record, and nothing else would start a singleton.
             case holt_children:config(Name) of
                 #{in_background := true} -> pause(Name, [Spec | Rest]);
                 #{} -> wait(Name, Rest)
@@ -98,7 +98,7 @@ wait(Name, Specs) ->
         error:badarg -> ok
     end.
 
-%% A member of an earlier release would run a finished singleton again.
+%% A singleton that has finished is not started again.
 -spec unfinished(Specs) -> Specs when Specs :: [holt_supervisor:child_spec()].
 unfinished([#{start := {holt_singleton_sup, start_child, [Id]}} = Spec]) ->
     [Spec || not holt_singleton_outcome:has_finished(holt_singleton_sup:find(Id))];

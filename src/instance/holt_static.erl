@@ -123,7 +123,7 @@ unlisted(Name, Id, IsLogged) ->
             {unlisted, Id}
     end.
 
-%% A record that release 0.2.0 wrote has no flag, so the children that this member lists count too.
+%% A record in a snapshot may lack the flag, so the children that this member lists count too.
 -spec static_children(atom(), Ids :: [term()], [listed()]) ->
     [{term(), holt_nif:child_state(), holt_child:child()}].
 static_children(Name, Ids, Own) ->

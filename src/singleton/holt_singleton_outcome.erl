@@ -24,8 +24,8 @@
 %% The pause between two tries to start a restarted child.
 -define(PAUSE_MS, 1000).
 
-%% The time is in milliseconds since 1970.  It is `unknown' if only release 0.5.0 has seen the exit,
-%% which peers pass on through any number of deploys.
+%% The time is in milliseconds since 1970.  A peer may report an exit as `unknown', without a time
+%% or a reason.  Peers pass that on through any number of deploys.
 -type finish() :: {TimeMs :: integer(), Reason :: term()} | unknown.
 %% Outcomes rank in term order: by restarts, then `none', `unknown' and a known exit, rising.
 -type outcome() :: {Restarts :: non_neg_integer(), none | finish()}.

@@ -89,8 +89,8 @@ may_have_taken_over(const struct holt_actor *actor)
          (!holt_present(actor) || holt_children_actor(actor)->was_absent);
 }
 
-/* A target of release 0.4.0 or earlier confirms the epoch with its lead, which
- * users can see.  So moves have none in a cluster that has stayed whole. */
+/* A move has a lead only if another member may have taken its child over.  So
+ * moves have none in a cluster that has stayed whole. */
 bool
 holt__move_needs_lead(const struct holt_replica *replica)
 {

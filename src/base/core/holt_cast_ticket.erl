@@ -10,11 +10,11 @@
 
 -export_type([ticket/0, position/0, series/0]).
 
-%% The series of C programs and of release 0.6.0 are bare references.
+%% The series of C programs are bare references.
 -type series() :: {Origin :: term(), Unique :: term()} | reference().
 %% A series of casts, and the number of those in it that come before this one.
 -type position() :: {series(), Offset :: non_neg_integer()}.
-%% The tickets of earlier releases have a reference in place of the position.
+%% A reference in place of the position stands for the start of its series.
 -type ticket() :: {UnixDeadlineMs :: integer(), position() | reference()}.
 
 %% @doc Returns the start of a series, given a term that no other series has.

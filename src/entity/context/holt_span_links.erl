@@ -2,8 +2,8 @@
 %% @private
 %% @doc Decides how a handler's span relates to that of its sender.
 %%
-%% The sender's node and depth travel as two further headers, which propagators ignore.  Release
-%% 0.6.0 sends neither.  The depth is the number of handlers between a trace's root and the sender,
+%% The sender's node and depth travel as two further headers, which propagators ignore.  A stored
+%% cast may lack both.  The depth is the number of handlers between a trace's root and the sender,
 %% so its limit ends a loop through any number of entities.
 -module(holt_span_links).
 

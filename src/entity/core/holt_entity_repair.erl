@@ -20,7 +20,7 @@
     {cast, holt_stored_casts:stream(), Number :: pos_integer()}
     | {alarm, (Due :: integer()) | {Due :: integer(), Name :: term()}}.
 
-%% @doc A task has the form of a named alarm, which release 0.7.0 can list.
+%% @doc A task has the form of a named alarm, with a reserved tag around its name.
 -spec item(holt_entity_schedule:key(), Due :: integer()) -> item().
 item(unnamed, Due) -> {alarm, Due};
 item({task, Name}, Due) -> {alarm, {Due, {?TASK, Name}}};

@@ -7,8 +7,7 @@
 %%   format 2:  "holt" | 2 | CRC-32 of the rest | {that tuple, Schedule, Tasks}
 %% '''
 %%
-%% Only a row with tasks (holt_entity_tasks) has format 2.  Release 0.7.0 cannot decode it, and so
-%% never writes it.
+%% Only a row with tasks (holt_entity_tasks) has format 2.
 %%
 %% The tuple is in the external term format.  `Entries' is a map:
 %%
@@ -30,16 +29,13 @@
 %%   {10^20 + Version, {'$holt_alarms', Alarm, Schedule, State}, FirstAlarm, Entries, Horizon}
 %% '''
 %%
-%% Release 0.5.0 refuses it for its version.  That release may still write the row for its casts,
-%% and then keeps the first three elements as they are.  `Schedule' is a binary
-%% (holt_entity_schedule).
+%% The offset in the version marks this form.  `Schedule' is a binary (holt_entity_schedule).
 %%
 %% Without named alarms, the schedule has at most the pause of the unnamed one.  It is then the mark
-%% `pause => {Alarm, Schedule}'.  Release 0.6.0 ignores that, and may keep it beyond its alarm.
+%% `pause => {Alarm, Schedule}'.  A stored row may have kept that mark beyond its alarm, so it counts
+%% only for the alarm that it names.
 %%
-%% Release 0.3.0 takes every entry for a receipt.  When it changes a state, it drops the marks as
-%% expired, which is right because they describe the state from before.  It keeps the entries that
-%% begin with an atom, since an atom is greater than any time.
+%% A stored row may lack the marks, and may have entries that nothing reads, such as `{holt, inbox}'.
 -module(holt_entity_row).
 
 -export([blank/1, placeholder/0, encode/1, decode/1, without_backlog/1]).
@@ -49,7 +45,7 @@
 -type ticket() :: {DeadlineMs :: integer(), Unique :: term()}.
 -type receipt() :: {reply, term()} | deferred.
 %% `blank': the entity has no state, and the row exists only for casts, or for its receipts until
-%% the time `kept'.  The state in it is for release 0.3.0.  `changed': when the state last changed,
+%% the time `kept'.  The state in it is never read.  `changed': when the state last changed,
 %% if it expires.  `alarm': tells the alarm from an earlier one of the same time.
 -type marks() :: #{
     blank => true,
@@ -90,8 +86,8 @@ blank(Version) ->
         inbox => holt_entity_inbox:new()
     }.
 
-%% @doc Returns the blank row that reserves a key for its first save.  It has no state for release
-%% 0.3.0, so its version makes that release refuse it.
+%% @doc Returns the blank row that reserves a key for its first save.  Its version is above that
+%% of any type, so a reader that ignores the mark `blank' refuses it.
 -spec placeholder() -> binary().
 placeholder() ->
     encode(blank(1 bsl 62)).

@@ -10,8 +10,8 @@
 %%   {holt, batches}  =>  {Floor, <<Deadline:48, Node:32, Digest:32, Count:16, ...>>}
 %% '''
 %%
-%% `Floor' is the latest deadline among the batches that may be missing here.  Release 0.6.0 drops
-%% this entry when it writes the row, and the horizon is the floor then.
+%% `Floor' is the latest deadline among the batches that may be missing here.  A stored row may
+%% lack this entry, and the horizon is the floor then.
 -module(holt_last_batches).
 
 -export([from_entries/1, to_entries/1, find/2, add/4]).

@@ -8,7 +8,7 @@
 %%
 %% For casts, `Confirm' says that an earlier attempt with this ticket may still be under way.
 %%
-%% Each release since 0.7.0 has to understand every form.  Repairs, erasures and named alarms are
+%% The previous release has to understand every form.  Repairs, erasures and named alarms are
 %% variants of an audit.  The contexts of the messages and the caller's Logger metadata end the
 %% chain, each as an entity that has given up long ago.
 -module(holt_entity_protocol).

@@ -164,7 +164,7 @@ proxy(Sender) when Sender =:= self() -> none;
 proxy(_Program) -> self().
 
 %% @doc Has an entity skip the call that a process has made on behalf of another.  A C program may
-%% cancel its call, and one of release 0.5.0 or earlier sends no timeout.
+%% cancel its call, or send it without a timeout.
 -spec abandon(address(), Proxy :: pid()) -> ok.
 abandon({Type, Id}, Proxy) ->
     case holt_nif:whereis(Type, Id) of

@@ -6,8 +6,8 @@
 %% damaged cursor, or that of another listing, is refused.  It is no signature and needs none: a
 %% position only skips rows, and is never decoded into a term.
 %%
-%% A `key' cursor is the bare key, which release 0.5.0 returns and takes.  No key begins with the
-%% mark of a text cursor.
+%% A `key' cursor is the bare key.  Users keep cursors, so that form has to stay.  No key begins
+%% with the mark of a text cursor.
 -module(holt_entity_cursor).
 
 -export([encode/2, decode/2]).

@@ -82,7 +82,7 @@ obstacle(Source, Target) ->
     end.
 
 %% The leader closes first, so another type never waits for a mark that is yet to be written.  The
-%% members are closed a second time for one that has joined with an older release.
+%% members are closed a second time to check, before the commit, that none of them serves.
 -spec steps(copy(), [found(), ...]) -> steps().
 steps({_Id, _Node, [Leader | Others] = Types} = Copy, Found) ->
     Each = fun(Action) -> [{Action, Type} || Type <- Types] end,

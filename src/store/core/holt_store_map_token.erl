@@ -10,8 +10,8 @@
 %% the lineage is the time of its creation. States of different lineages are independent.
 %% `Founded' carries the age of the cluster to its other nodes ({@link holt_store_map_clock}).
 %%
-%% Release 0.3.0 saves with `max(Token + 1, Now)'. That keeps the first three fields, and leaves
-%% them 0 in the states that it creates, which therefore count as the oldest.
+%% A map or a snapshot may hold tokens that are a bare time.  Their first three fields are 0, which
+%% a save keeps, so such states count as the oldest.
 -module(holt_store_map_token).
 
 -export([first/3, next/2, outranks/2, is_independent/2, is_deleted/2, founded/1]).
@@ -41,7 +41,7 @@ next(Token, Now) ->
 outranks(Token, Other) ->
     case {is_independent(Token, Other), created(Token), created(Other)} of
         {true, Created, OtherCreated} -> {Created, Token} < {OtherCreated, Other};
-        %% Release 0.3.0 may have created its state before or after the other one.
+        %% A state without a time of creation may be older or newer than the other one.
         {false, 0, _} -> saved(Token) > saved(Other);
         {false, _, 0} -> saved(Token) > saved(Other);
         {false, _, _} -> Token > Other

@@ -4,14 +4,14 @@
 %%
 %% Of concurrent entries the map shows the one with the latest timestamp. The writes of new nodes
 %% that have yet to join should not hide the cluster's states: {@link holt_store_map_conflicts} can
-%% put back only what the map's log holds, and nodes of release 0.3.0 put back nothing.
+%% put back only what the map's log holds.
 %%
 %% So a cluster's clock depends on when it was <em>founded</em>, by its first write. The later that
 %% was, the further in the past the clock starts, and it runs at a hundredth of the speed. A cluster
 %% that is a minute younger than another needs 100 minutes to reach the other's first timestamp.
 %%
-%% Each node uses the earliest time of founding that it has seen in a token. That of release 0.3.0
-%% is 0, which stands for the real time.
+%% Each node uses the earliest time of founding that it has seen in a token. A token may have 0
+%% there, which stands for the real time.
 -module(holt_store_map_clock).
 
 -export([reset/1, founded/1, observe/2, put/3]).

@@ -265,7 +265,7 @@ handle_event(#{type := deleted, key := Key, previous := {Token, _, _}}, Data) wh
     is_integer(Token)
 ->
     ok = holt_store_map_index:delete(Key, Data#data.index),
-    %% Release 0.3.0 deletes without a tombstone.
+    %% This writes nothing if the delete has come with its tombstone.
     _ = holt_store_map_tombstones:add(Data#data.map, Key, Token),
     Data;
 handle_event(_Event, Data) ->

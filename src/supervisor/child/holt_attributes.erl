@@ -6,9 +6,8 @@
 %% has said, the weight too: a member that is drained weighs 0, and gets its own weight back.
 %%
 %% The bytes are the term `{Weight, Labels}'.  A member of an entity type has `{Weight, Status}' in
-%% the place of the weight.  If it does not place by hash, one more byte follows the term, where
-%% earlier releases ignore it.  While it boots, it writes the complement of the weight.  Earlier
-%% releases ignore that number too, and the bytes have no room for another field.
+%% the place of the weight.  If it does not place by hash, one more byte follows the term.  While it
+%% boots, it writes the complement of the weight, since the bytes have no room for another field.
 -module(holt_attributes).
 
 -export([parse/1, set/2, begin_with/2, restore/1, all/1, takes_children/1]).

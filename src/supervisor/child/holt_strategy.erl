@@ -34,7 +34,8 @@ spec(Id, Child) ->
         Extra -> maps:merge(Spec, Extra#{holt_extra_keys => maps:keys(Extra)})
     end.
 
-%% A record has the key `groups' as soon as it has a flag, and release 0.4.0 has one flag less.
+%% A record has the key `groups' as soon as it has a flag.  A strategy must not see that key for the
+%% flag `shutdown_given' alone, or it would place the child elsewhere than the previous release.
 -spec as_released(holt_child:child()) -> map().
 as_released(Child) ->
     Plain = holt_extra_keys:remove(maps:without([shutdown_given, token], Child)),

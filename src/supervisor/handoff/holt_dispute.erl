@@ -389,7 +389,7 @@ is_gone(unreachable, Registry, Node) ->
 is_gone(_Alive, _Registry, _Node) ->
     false.
 
-%% An old daemon does not know the question.
+%% A holder whose node gives any other answer has no supervisor.
 -spec ask({atom(), term(), pid()}) -> description() | unreachable.
 ask({_Registry, _Key, Pid}) when node(Pid) =:= node() ->
     describe(Pid);

@@ -317,8 +317,8 @@ by_strategy(Unable, #{name := Name, id := Id, child := Child} = Job) ->
         Answer -> Answer
     end.
 
-%% An entity of release 0.4.0 or earlier has a record, which a snapshot may still hold.  It is no
-%% part of a member's share, as its next request activates it by hash.
+%% A snapshot may hold a child record of an entity.  That is no part of a member's share, as the
+%% entity's next request activates it by hash.
 -spec by_share(Unable :: [holt_nif:member()], job()) ->
     {ok, holt_nif:member()} | {error, no_node_available}.
 by_share(Unable, #{name := Name, config := Config, id := Id, child := Child}) ->
