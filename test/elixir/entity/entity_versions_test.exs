@@ -78,22 +78,22 @@ defmodule Holt.EntityVersionsTest do
     end
   end
 
-  for release <- :holt_ct_release.rolling() do
-    @tag :extended
-    @tag skip: :holt_ct_release.missing(release)
-    test "a member of #{release} migrates for a call-only node" do
-      cluster = Lab.cluster(1, children: [], args: :holt_ct_release.args(unquote(release)))
-      [old] = cluster.nodes
-      true = Test.call(old, :code, :del_path, [:filename.dirname(:code.which(:holt_entity))])
-      # The code server of OTP 25 falls back on the path of the boot.
-      :ok = Test.call(old, :erl_prim_loader, :set_path, [[]])
-      start(old, 2)
-      :ok = entity(old, :call, [1, {:put, %{price: 1}}])
-      console = start(Test.add_node(cluster, args: ~w(-holt hosting false)c), 2)
-      Lab.await(fn -> entity(console, :whereis, [1]) != :undefined end)
-      assert entity(console, :migrate_all) == :ok
-      assert entity(console, :versions) == %{2 => 1}
-    end
+  @previous :holt_ct_release.previous()
+
+  @tag :extended
+  @tag skip: :holt_ct_release.missing(@previous)
+  test "a member of the previous release migrates for a call-only node" do
+    cluster = Lab.cluster(1, children: [], args: :holt_ct_release.args(@previous))
+    [old] = cluster.nodes
+    true = Test.call(old, :code, :del_path, [:filename.dirname(:code.which(:holt_entity))])
+    # The code server of OTP 25 falls back on the path of the boot.
+    :ok = Test.call(old, :erl_prim_loader, :set_path, [[]])
+    start(old, 2)
+    :ok = entity(old, :call, [1, {:put, %{price: 1}}])
+    console = start(Test.add_node(cluster, args: ~w(-holt hosting false)c), 2)
+    Lab.await(fn -> entity(console, :whereis, [1]) != :undefined end)
+    assert entity(console, :migrate_all) == :ok
+    assert entity(console, :versions) == %{2 => 1}
   end
 
   defp snippets(name) do

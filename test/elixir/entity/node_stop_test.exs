@@ -261,7 +261,7 @@ defmodule Holt.NodeStopTest do
     assert answer(book, Journal, 1) == Enum.to_list(1..10)
   end
 
-  for release <- [:current | :holt_ct_release.rolling()] do
+  for release <- [:current, :holt_ct_release.previous()] do
     @args if release == :current, do: [], else: :holt_ct_release.args(release)
     @missing release != :current && :holt_ct_release.missing(release)
 

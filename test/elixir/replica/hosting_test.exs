@@ -131,7 +131,7 @@ defmodule Holt.HostingTest do
     for node <- [a, caller], do: Lab.await(fn -> not quorate?(node) end)
   end
 
-  for count <- [1, 2], release <- [:this | :holt_ct_release.rolling()] do
+  for count <- [1, 2], release <- [:this, :holt_ct_release.previous()] do
     @tag :extended
     @tag skip: release != :this and :holt_ct_release.missing(release)
     test "it comes, goes and is killed without harm to #{count} hosts of #{release} release" do

@@ -348,6 +348,38 @@ defmodule Holt.PreviousReleaseTest.Postgres do
   end
 
   @tag :extended
+  test "a singleton with a lease runs once and loses no call, forward and back" do
+    id = {:singleton, 1}
+    child = %{id: id, start: {Lab.Worker, :start_link, [[key: id]]}}
+    singleton = :holt_singleton.child_spec(%{child: child, store: Lab.Changes.store()})
+    pool = :holt_ct_postgres.pool(Holt.TestDatabase.start())
+    children = [pool, :holt_crdt.child_spec(%{name: Lab.Saved}), singleton]
+    cluster = Lab.cluster(2, children: children, args: @old)
+
+    for args <- [[], [], @old, @old], reduce: Lab.ready(cluster.nodes, [Lab.Saved]) do
+      [oldest, stays] ->
+        {holder, token} = await_lease([oldest, stays], id)
+        client = Lab.client(stays, [id], {Lab.Deploy, :add, []})
+        new = Test.add_node(cluster, args: args)
+        Lab.ready([oldest, stays, new], [Lab.Saved])
+        Lab.await(fn -> Test.call(new, :holt_cluster, :is_ready, [[members: 3]]) end)
+        assert await_lease([oldest, stays, new], id) == {holder, token}
+
+        :ok = Test.shutdown(oldest)
+        {successor, next} = await_lease([stays, new], id)
+        assert if(holder == oldest, do: next > token, else: {successor, next} == {holder, token})
+        assert [_ | _] = results = Lab.results(client)
+
+        for node <- [stays, new],
+            do: :ok = Test.call(node, :holt_replica, :barrier, [Lab.Saved, 60_000])
+
+        ops = Test.call(new, Lab.Deploy, :ops, [id])
+        assert for({_id, op, result} <- results, {result, ops[op]} != {:ok, 1}, do: result) == []
+        [stays, new]
+    end
+  end
+
+  @tag :extended
   test "an entity of the earlier release takes a call with metadata, and survives a repair" do
     type = :holt_ct_entity
     cluster = Lab.cluster(1, args: @old)
@@ -373,6 +405,14 @@ defmodule Holt.PreviousReleaseTest.Postgres do
     assert {{2, {:error, :not_found}}, _} = Test.call(new, Code, :eval_string, [code])
     assert Test.call(old, :holt_entity, :whereis, [type, 1]) == pid
     assert Test.call(new, :holt_entity, :stuck, [type]) == []
+  end
+
+  # Returns the node of the only copy, and its token.
+  defp await_lease(nodes, id) do
+    Lab.await(fn -> Lab.alive(nodes) != [] end)
+    assert [{^id, pid}] = Lab.alive(nodes)
+    assert {:ok, token} = Test.call(node(pid), :holt_singleton, :token, [id])
+    {node(pid), token}
   end
 
   defp assert_balanced(nodes, paid) do

@@ -161,16 +161,16 @@ defmodule Holt.BootingTest do
     for kind <- @kinds, do: assert(homes(first, kind, 1..30) == Enum.sort(cluster.nodes))
   end
 
-  for release <- :holt_ct_release.rolling() do
-    @tag :extended
-    @tag skip: :holt_ct_release.missing(release)
-    test "a node of #{release} gives a booting one no entity, and none starts twice" do
-      {_cluster, old, new} = beside_booted([], [], args: :holt_ct_release.args(unquote(release)))
-      assert homes(old, :entity, 1..20) == [old]
-      assert homes(new, :entity, 21..40) == [old]
-      race_to_end(old, new, [:entity])
-      for kind <- @kinds, do: assert(homes(new, kind, 41..70) == Enum.sort([old, new]))
-    end
+  @previous :holt_ct_release.previous()
+
+  @tag :extended
+  @tag skip: :holt_ct_release.missing(@previous)
+  test "a node of the previous release gives a booting one no entity, and none starts twice" do
+    {_cluster, old, new} = beside_booted([], [], args: :holt_ct_release.args(@previous))
+    assert homes(old, :entity, 1..20) == [old]
+    assert homes(new, :entity, 21..40) == [old]
+    race_to_end(old, new, [:entity])
+    for kind <- @kinds, do: assert(homes(new, kind, 41..70) == Enum.sort([old, new]))
   end
 
   # Returns when the nodes have met, and the new one could run entities.

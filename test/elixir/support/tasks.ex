@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Lab.Tasks do
-  @moduledoc "An entity that sets any action, and keeps its tasks' outcomes. It runs on 0.7.0."
+  @moduledoc "An entity that sets any action, and keeps its tasks' outcomes."
   @behaviour :holt_entity
 
   @impl true

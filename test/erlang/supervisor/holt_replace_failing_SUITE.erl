@@ -208,9 +208,9 @@ a_named_process_keeps_its_groups(Config) ->
     end).
 
 the_owner_may_run_an_earlier_release(_Config) ->
-    Releases = holt_ct_release:rolling(),
-    case holt_ct_release:missing(hd(Releases)) of
-        false -> lists:foreach(fun deploy_beside/1, Releases);
+    Release = holt_ct_release:previous(),
+    case holt_ct_release:missing(Release) of
+        false -> deploy_beside(Release);
         Reason -> {skip, Reason}
     end.
 

@@ -30,7 +30,7 @@ take_crashes(Node, Fun) ->
 
 -spec adding_handler(logger:handler_config()) -> {ok, logger:handler_config()}.
 adding_handler(Config) ->
-    _ = init:get_argument(user) =:= {ok, [["peer"]]} andalso is_current_build() andalso attach(),
+    _ = init:get_argument(user) =:= {ok, [["peer"]]} andalso has_holt() andalso attach(),
     {ok, Config}.
 
 -spec attach() -> pid().
@@ -88,7 +88,7 @@ crashed({supervisor, Module, Arity}, Crash) ->
 crashed(Start, Crash) ->
     Module = element(1, Start),
     _ =
-        is_own_fault(Crash) andalso is_holt(Module) andalso is_current_build() andalso
+        is_own_fault(Crash) andalso is_holt(Module) andalso
             record(["crash of ", atom_to_list(Module)], Crash),
     ok.
 
@@ -106,13 +106,9 @@ is_own_fault({_, Stack}) ->
 is_holt(Module) ->
     is_list(code:which(Module)) andalso ebin(Module) =:= ebin(holt_nif).
 
-%% The upgrade tests also run earlier releases, which all report this version.
--spec is_current_build() -> boolean().
-is_current_build() ->
-    case file:consult(filename:join(ebin(holt_nif), "holt.app")) of
-        {ok, [{application, holt, Properties}]} -> not lists:member({vsn, "0.1.0"}, Properties);
-        {error, _} -> false
-    end.
+-spec has_holt() -> boolean().
+has_holt() ->
+    is_list(code:which(holt_nif)).
 
 -spec ebin(module()) -> file:filename_all().
 ebin(Module) ->
