@@ -32,10 +32,10 @@
 %% The offset in the version marks this form.  `Schedule' is a binary (holt_entity_schedule).
 %%
 %% Without named alarms, the schedule has at most the pause of the unnamed one.  It is then the mark
-%% `pause => {Alarm, Schedule}'.  A stored row may have kept that mark beyond its alarm, so it counts
-%% only for the alarm that it names.
+%% `pause => {Alarm, Schedule}'.  A stored row may have kept that mark beyond its alarm, so it
+%% counts only for the alarm that it names.
 %%
-%% A stored row may lack the marks, and may have entries that nothing reads, such as `{holt, inbox}'.
+%% A stored row may lack the marks, or have entries that nothing reads, such as `{holt, inbox}'.
 -module(holt_entity_row).
 
 -export([blank/1, placeholder/0, encode/1, decode/1, without_backlog/1]).
