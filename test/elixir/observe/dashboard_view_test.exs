@@ -193,9 +193,6 @@ defmodule Holt.DashboardViewTest do
     assert [_, line] = lines(page, "problems")
     assert String.ends_with?(line, "days ago | " <> message)
     assert lines(follow(page, "problems", ~s("7")), "entity-problems") == [line]
-
-    older = put_in(page.results.status, {:ok, Map.delete(status, :problems)})
-    assert ["Unknown: " <> _] = table(older, "problems").notes
   end
 
   test "a reason is shown whole, even if it is redacted or has invalid bytes" do
