@@ -4,7 +4,7 @@
 %% lately.  A child in a crash loop runs between its crashes, and its problem goes on meanwhile.
 -module(holt_crashes).
 
--export([down/3, up/2, hangs/2, list/1, is_failing/1]).
+-export([down/3, up/2, is_down/2, hangs/2, list/1, is_failing/1]).
 
 -export_type([crashes/0]).
 
@@ -37,6 +37,14 @@ up(Name, Id) ->
     case holt_conditions:find(Key) of
         {ok, {down, Count, Kind}} -> holt_conditions:note(Key, {up, Count, Kind}, ?HEALTHY_MS);
         _NotDown -> ok
+    end.
+
+%% @doc Returns whether this node waits to restart a child.
+-spec is_down(Instance :: atom(), Id :: term()) -> boolean().
+is_down(Name, Id) ->
+    case holt_conditions:find({child, Name, Id}) of
+        {ok, {down, _Count, _Kind}} -> true;
+        _NotDown -> false
     end.
 
 %% @doc Notes that a child's start function is overdue, and returns whether that is new.
