@@ -101,9 +101,15 @@ missing(Instance, IsKnown) ->
         false -> not_ready
     end.
 
-%% @doc Returns whether a request to a key that the daemon lacks has a process to wait for.
--spec expects(form(), Instance :: atom(), Key :: term()) ->
+%% @doc Returns whether a request to a key that the daemon lacks has a process to wait for.  The
+%% daemon keeps a `surplus' request only if its target is not down.
+-spec expects(form() | surplus, Instance :: atom(), Key :: term()) ->
     ok | not_found | not_ready | no_entity_type | bad_id.
+expects(surplus, Instance, Key) ->
+    case {expects(cast, Instance, Key), find(cast, Instance, Key)} of
+        {ok, {_, _} = Target} -> expects_surplus(Target);
+        {Answer, _} -> Answer
+    end;
 expects(Form, Instance, Key) ->
     case find(Form, Instance, Key) of
         not_ready -> not_ready;
@@ -126,6 +132,55 @@ expects_process(Form, {named, Sup, Instance, Key} = Address) ->
 -spec found_if(boolean()) -> ok | not_found.
 found_if(true) -> ok;
 found_if(false) -> not_found.
+
+%%--------------------------------------------------------------------
+%% Telling a target that is down from one that is slow
+
+-spec expects_surplus(holt_target:target()) -> ok | not_found | not_ready.
+expects_surplus({holt_target_process, {named, Registry, Registry, _Unsupervised}}) ->
+    ok;
+expects_surplus({holt_target_process, {named, Sup, Registry, Key} = Address}) ->
+    Holder = holt_nif:whereis(Registry, Key),
+    IsUp = is_pid(Holder) andalso has_started(Holder, {Registry, Key}),
+    Ids = holt_lookup:owners(Address),
+    found_if(IsUp orelse Ids =:= [] orelse not lists:all(fun(Id) -> is_down(Sup, Id) end, Ids));
+expects_surplus({holt_target_singleton, Id} = Target) ->
+    case {holt_target_singleton:find(Id), holt_singleton_sup:find(Id)} of
+        {again, #{} = Config} -> found_if(finish(Target) =:= none andalso not is_down(Config));
+        %% The nodes that have the singleton in their tree decide.
+        {elsewhere, _} -> not_ready;
+        _Running -> ok
+    end;
+%% A cast to an entity waits in this node's outbox, and in the daemon only while that is full.
+expects_surplus({holt_target_entity, {Type, Id}} = Target) ->
+    IsFull = holt_backlog:is_full(Target) orelse holt_backlog:is_full(Type),
+    found_if(not IsFull orelse is_pid(holt_nif:whereis(Type, Id))).
+
+-spec is_down(holt_singleton_sup:config()) -> boolean().
+is_down(#{store := none, name := Sup, id := Id}) -> is_down(Sup, Id);
+is_down(#{name := Name, id := Id}) -> holt_crashes:is_down(Name, Id).
+
+%% A failover, or a move to the first in line, is only slow while a member can take the child.
+-spec is_down(Supervisor :: atom(), Id :: term()) -> boolean().
+is_down(Sup, Id) ->
+    case holt_nif:child_get(Sup, Id) of
+        {_, _, _, _, _, _, _} = Record ->
+            case holt_arrival:phase(Record) of
+                down -> true;
+                lost -> has_crashed(Record) orelse not holt_arrival:is_possible(Sup);
+                unplaced -> not holt_arrival:is_possible(Sup);
+                _RunningOrMoving -> false
+            end;
+        _NoRecord ->
+            false
+    end.
+
+%% A record keeps the dead process during the first restart, which may hang.  A move has closed the
+%% gate before that process exits.
+-spec has_crashed(holt_nif:child()) -> boolean().
+has_crashed(Record) ->
+    Pid = holt_arrival:process(Record),
+    is_pid(Pid) andalso not holt_gate:is_closed(Pid).
 
 %%--------------------------------------------------------------------
 %% Waiting for a move, but not for a restart

@@ -353,12 +353,31 @@ abandon_waiting(struct lane *lane)
   lane_log_loss(lane, count, "the daemon is stopping");
 }
 
+/* A target that a relay is waiting for is expected, so a program need not wait
+ * for a question, or for the errands in front of its message.  Only a surplus
+ * one that can be asked about at once still is. */
+static void
+accept_behind_waiting_trip(struct lane *lane)
+{
+  if (lane->trip.relay == NULL || !lane->trip.is_waiting ||
+      list_is_empty(&lane->waiting)) {
+    return;
+  }
+  struct errand *const last = errand_at(lane->waiting.previous);
+  const bool is_first = lane->waiting.next == &last->link;
+  if (last->request.op == SOCKET_SEND && last->instance != NULL &&
+      !last->is_unchecked && !(last->is_surplus && is_first)) {
+    errand_own(last);
+  }
+}
+
 void
 lane_advance(struct lane *lane)
 {
   if (lane->server->stopped) {
     abandon_waiting(lane);
   }
+  accept_behind_waiting_trip(lane);
   while (!lane->is_paused && !list_is_empty(&lane->waiting) &&
          dispatch(errand_at(lane->waiting.next))) {
   }
@@ -478,15 +497,57 @@ has_room(const struct program *program, const struct lane *lane,
 /* An async call is limited only with its program, because the library cannot
  * repeat it. */
 static bool
+is_lane_full(const struct lane *lane, const struct request *request)
+{
+  return lane != NULL && lane->bytes > LANE_BYTES_MAX && !request->is_async;
+}
+
+/* Targets that are down get nothing of the last quarter of the room. */
+static bool
+is_room_short(const struct program *program, const struct request *request,
+              const struct lane *lane)
+{
+  return is_lane_full(lane, request) ||
+         program->lane_bytes > PROGRAM_BYTES_MAX / 4 * 3 ||
+         program->server->lane_bytes > SERVER_BYTES_MAX / 4 * 3;
+}
+
+/* The program does not wait for the outcome of these, so they can pile up. */
+static bool
+can_pile_up(const struct request *request)
+{
+  return request->op == SOCKET_SEND || request->is_async;
+}
+
+/* The library would repeat a request after SOCKET_BUSY, but no room comes while
+ * the target is down.  A blocking call to a names instance is meant to wait for
+ * a restart, whether there is room or not. */
+static bool
+is_hopeless(const struct program *program, const struct request *request,
+            const struct lane *lane, const struct target *target)
+{
+  return lane != NULL && request->id != 0 &&
+         is_room_short(program, request, lane) &&
+         (can_pile_up(request) || target->instance == NULL ||
+          !names_have_supervisor(program->server, target->instance)) &&
+         question_finds_down(lane);
+}
+
+static bool
 admit(struct program *program, const struct request *request,
       const struct lane *lane, const struct target *target)
 {
+  if (is_hopeless(program, request, lane, target)) {
+    program_refuse(program, request->id, SOCKET_NOT_FOUND,
+                   "the target is down, and there is no room for more requests "
+                   "to wait for it; see holt status");
+    return false;
+  }
   if (target->home != NULL && !request->is_async &&
       !route_admit(program, request, dist_peer_queued(target->home))) {
     return false;
   }
-  const bool is_full =
-    lane != NULL && lane->bytes > LANE_BYTES_MAX && !request->is_async;
+  const bool is_full = is_lane_full(lane, request);
   if (!is_full && has_room(program, lane, target)) {
     return true;
   }
@@ -531,6 +592,11 @@ enqueue(struct program *program, const struct request *request,
   if (!admit(program, request, lane, target)) {
     return;
   }
+  /* An entity without a process is passive, and the request starts it. */
+  const bool is_surplus =
+    can_pile_up(request) && is_room_short(program, request, lane) &&
+    target->instance != NULL &&
+    !names_are_entity_ids(program->server, target->instance);
   lane = is_behind ? lane : lane_new(program);
   struct errand *const errand = lane != NULL &&
                                     add_alias(lane, target->by_key) &&
@@ -541,6 +607,7 @@ enqueue(struct program *program, const struct request *request,
     program_refuse(program, request->id, SOCKET_NO_MEMORY,
                    "the daemon is out of memory");
   } else {
+    errand->is_surplus = is_surplus;
     errand_wait(errand, &lane->waiting);
     lane->has_had_message |= request->op == SOCKET_SEND;
     outage_note_holder(lane, target->instance, target->home);

@@ -4,7 +4,10 @@
  *
  * Such a key has no node of its own.  So all relays are asked, and a frozen one
  * delays nothing.  The first that expects a process gets the request.  If all
- * are frozen, the daemon's replica of a plain registry decides. */
+ * are frozen, the daemon's replica of a plain registry decides.
+ *
+ * When room is short, the question has the form `surplus'.  The relays then
+ * also deny a child that is down, as opposed to one that is moving. */
 #include "socket/lane.h"
 
 /* A node without the child's supervisor does not know the key, so the first
@@ -42,7 +45,7 @@ ask_relay(void *user, struct relay *relay, struct term_slice instance)
   term_put_atom(&message, "expects");
   dist_pid_encode(&message, server->config.dist, SERVER_PUBLISHER, 0);
   term_put_uint(&message, errand->question.entry.key.number);
-  term_put_atom(&message, errand_form(errand));
+  term_put_atom(&message, errand->is_surplus ? "surplus" : errand_form(errand));
   term_put_atom_bytes(&message, instance.bytes, instance.size);
   term_put_slice(&message, errand->request.key);
   if (relays_post(server, relay, &message)) {
@@ -63,7 +66,8 @@ question_verdict(struct errand *errand)
     return VERDICT_EXPECTED;
   }
   if (list_is_empty(&question->entry.link)) {
-    *question = (struct question){ .due_ms = now_ms + REPEAT_MS };
+    *question =
+      (struct question){ .asked_ms = now_ms, .due_ms = now_ms + REPEAT_MS };
     catalog_add(&server->catalog, &question->entry,
                 question_key(++server->last_question));
     relays_each(server, errand->instance, ask_relay, errand);
@@ -82,6 +86,27 @@ question_verdict(struct errand *errand)
     return question->verdict;
   }
   return VERDICT_NOT_READY;
+}
+
+/* A denial holds until the errand is taken, and so through the starts that fail
+ * in between.  Any other answer may change, since a move can end in a crash. */
+bool
+question_finds_down(const struct lane *lane)
+{
+  struct errand *const first = trip_overdue(lane);
+  if (first == NULL || first->instance == NULL || !first->is_owned) {
+    return false;
+  }
+  if (!first->is_stranded) {
+    struct question *const question = &first->question;
+    if (question->verdict == VERDICT_EXPECTED &&
+        uv_now(lane->server->config.loop) - question->asked_ms >= OVERDUE_MS) {
+      question->verdict = VERDICT_OPEN;
+    }
+    first->is_surplus = true;
+    first->is_stranded = question_verdict(first) == VERDICT_NOT_FOUND;
+  }
+  return first->is_stranded;
 }
 
 static enum verdict

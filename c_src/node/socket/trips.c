@@ -52,6 +52,18 @@ trip_hurry(struct lane *lane)
   }
 }
 
+struct errand *
+trip_overdue(const struct lane *lane)
+{
+  if (list_is_empty(&lane->sent)) {
+    return NULL;
+  }
+  struct errand *const first = errand_at(lane->sent.next);
+  return uv_now(lane->server->config.loop) - first->came_ms >= OVERDUE_MS
+           ? first
+           : NULL;
+}
+
 static uint64_t
 time_left(const struct errand *errand)
 {

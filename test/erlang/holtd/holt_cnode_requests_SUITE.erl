@@ -35,6 +35,8 @@ in_a_cluster(Config) ->
         fun a_start_gets_its_reply/2,
         fun only_a_blocking_call_fails_in_backoff/2,
         fun a_blocking_call_waits_for_one_start/2,
+        fun a_full_lane_refuses_for_a_child_that_is_down/2,
+        fun a_full_lane_waits_for_a_slow_move/2,
         fun a_cast_reaches_a_child_that_waits_to_reply/2,
         fun the_guide_has_an_event_loop/2,
         fun a_frozen_node_delays_no_other/2,
@@ -48,7 +50,8 @@ in_a_cluster(Config) ->
 at_the_limits(Config) ->
     play(Config, [
         fun open_calls_have_a_bound/2,
-        fun waiting_casts_have_a_bound/2,
+        fun a_restart_that_hangs_counts_as_down/2,
+        fun a_named_process_can_be_down/2,
         fun backlogs_leave_room/2,
         fun a_frozen_node_leaves_room/2,
         fun unread_replies_have_a_bound/2
@@ -297,6 +300,38 @@ a_blocking_call_waits_for_one_start(#{nodes := [A | _] = Nodes} = World, C) ->
     expect(not_found, "no process", Call(1, true)),
     ?assertMatch({ok, [1], _}, Call(1, false)).
 
+%% The library would repeat a cast after `busy'.  A request by pid waits in front of the casts, and
+%% a start that is under way changes nothing.
+a_full_lane_refuses_for_a_child_that_is_down(#{nodes := [A | _] = Nodes} = World, C) ->
+    _ = start(World, A, healthy),
+    Old = start(World, A, full),
+    ok = call(A, sys, suspend, [holt_relay]),
+    ?OK = run(C, cast, ?R, full, 0),
+    {ok, _, Call} = run(C, call_async, null, Old, 0, ?WAIT_MS),
+    take_down(World, A, full, Old),
+    ok = call(A, sys, resume, [holt_relay]),
+    ?assertEqual([16], fill(C, ?R, [full], not_found)),
+    holt_ct_session:fail_starts(Nodes, full, ask),
+    holt_ct:wait_until(fun() -> element(1, run(C, whereis, ?R, full)) =:= ok end),
+    [expect(not_found, "is down", run(C, F, ?R, full, 1)) || F <- [cast, send, call]],
+    ?assertMatch({ok, 1, _}, run(C, call, ?R, healthy, 1)),
+    bring_up(Nodes, full),
+    ?assertEqual({exited, Call, noproc}, next(C)),
+    holt_ct:await_equal(17, fun() -> length(log(A, full)) end),
+    ?OK = run(C, cast, ?R, full, 1).
+
+a_full_lane_waits_for_a_slow_move(#{nodes := [A, B] = Nodes} = World, C) ->
+    Old = start(World, A, heavy),
+    holt_ct_session:fail_starts(Nodes, heavy, ask),
+    _ = call(A, erlang, spawn, [holt_supervisor, move, [workers, heavy, B]]),
+    holt_ct:await(A, fun() -> not is_process_alive(Old) end),
+    ?assertMatch({ok, _, 16}, run(C, many_casts, ?R, heavy, <<0:?MIB/unit:8>>, 16)),
+    ?OK = run(C, set_timeout, null, null, null, 1000),
+    {Code, _, _} = run(C, cast, ?R, heavy, 1),
+    ?assert(Code =:= busy orelse Code =:= timeout, Code),
+    bring_up(Nodes, heavy),
+    holt_ct:await(A, fun() -> length(holt:call(holt_ct_program:via(?R, heavy), log)) >= 16 end).
+
 a_cast_reaches_a_child_that_waits_to_reply(#{nodes := [A, B]} = World, C) ->
     Pid = start(World, A, player),
     {ok, _, Held} = run(C, call_async, ?R, player, hold, -1),
@@ -410,26 +445,41 @@ open_calls_have_a_bound(#{nodes := [A | _]} = World, C) ->
     ?assertMatch({ok, 16384, _}, run(C, many_calls, ?R, busy, 1, 16384)),
     ?OK = run(C, skip, null, null, null, 16384).
 
-%% A full lane leaves room for other targets.
-waiting_casts_have_a_bound(#{nodes := [A | _] = Nodes} = World, C) ->
-    _ = start(World, A, healthy),
-    take_down(World, A, full),
-    ?OK = run(C, set_timeout, null, null, null, 1000),
-    {Code, _, Count} = run(C, many_casts, ?R, full, <<0:?MIB/unit:8>>, 100),
-    ?assertMatch({_, 16} when Code =:= busy; Code =:= timeout, {Code, Count}),
-    ?assertMatch({ok, 1, _}, run(C, call, ?R, healthy, 1)),
-    bring_up(Nodes, full),
-    holt_ct:await(A, fun() -> length(holt:call(holt_ct_program:via(?R, full), log)) =:= 16 end).
+a_restart_that_hangs_counts_as_down(#{nodes := [A | _] = Nodes} = World, C) ->
+    Pid = start(World, A, hung),
+    holt_ct_session:fail_starts(Nodes, hung, ask),
+    true = call(A, erlang, exit, [Pid, kill]),
+    ?assertEqual([16], fill(C, ?R, [hung], not_found)),
+    bring_up(Nodes, hung),
+    await_counts(A, [hung], [16]).
 
-%% These lanes would hold more than the program may.
+%% A blocking call still waits for the restart.
+a_named_process_can_be_down(#{nodes := [A | _] = Nodes, daemon := Daemon}, C) ->
+    Start = {gen_server, start_link, [holt_ct_session, {ill, 0}, []]},
+    {ok, Pid} = call(A, holt_names, register, [named, ill, Start, #{restart => permanent}]),
+    holt_ct_daemon:await_answer(A, Daemon, {whereis, named, ill}, Pid),
+    holt_ct_session:fail_starts(Nodes, ill, true),
+    true = call(node(Pid), erlang, exit, [Pid, kill]),
+    ?assertEqual([16], fill(C, named, [ill], not_found)),
+    post(C, call, named, ill, log, ?WAIT_MS),
+    bring_up(Nodes, ill),
+    {ok, Log, _} = result(C),
+    ?assertEqual(16, length(Log)).
+
+%% These lanes would hold more than the program may.  They leave a running child a lane of its own.
 backlogs_leave_room(#{nodes := [A | _] = Nodes} = World, C) ->
     _ = start(World, A, spared),
-    Keys = [{down, N} || N <- lists:seq(1, 5)],
+    Keys = [{down, N} || N <- lists:seq(1, 8)],
     [take_down(World, A, Key) || Key <- Keys],
-    Counts = fill(C, Keys),
-    ?assertMatch({ok, 1, _}, run(C, call, ?R, spared, 1)),
+    Counts = fill(C, ?R, Keys, not_found),
+    ?assertEqual([16, 16, 16, 0, 0, 0, 0, 0], Counts),
+    {ok, _, Call} = run(C, call_async, ?R, lists:last(Keys), 1),
+    ?assertEqual({not_found, Call, none}, next(C)),
+    ok = call(A, sys, suspend, [holt_relay]),
+    ?assertMatch({ok, _, 15}, run(C, many_casts, ?R, spared, <<0:?MIB/unit:8>>, 15)),
+    ok = call(A, sys, resume, [holt_relay]),
     [bring_up(Nodes, Key) || Key <- Keys],
-    await_counts(A, Keys, Counts).
+    await_counts(A, [spared | Keys], [15 | Counts]).
 
 a_frozen_node_leaves_room(#{nodes := [A, B]} = World, C) ->
     _ = start(World, A, awake),
@@ -508,8 +558,10 @@ a_silent_node_ends_async_calls(#{nodes := [A, B] = Nodes} = World, C) ->
 %% Helpers
 
 %% Leaves a child in backoff until it is brought up.
-take_down(#{nodes := Nodes, daemon := Daemon} = World, Node, Key) ->
-    Pid = start(World, Node, Key),
+take_down(World, Node, Key) ->
+    take_down(World, Node, Key, start(World, Node, Key)).
+
+take_down(#{nodes := Nodes, daemon := Daemon}, Node, Key, Pid) ->
     holt_ct_session:fail_starts(Nodes, Key, true),
     true = call(Node, erlang, exit, [Pid, kill]),
     Child = fun() -> lists:keyfind(Key, 1, holt_supervisor:which_children(workers)) end,
@@ -532,6 +584,15 @@ fill(C, Keys) ->
     Counts = [element(3, run(C, many_casts, ?R, Key, <<0:?MIB/unit:8>>, 100)) || Key <- Keys],
     ?OK = run(C, set_timeout, null, null, null, 5000),
     Counts.
+
+%% Does the same with the usual timeout, and expects this refusal.
+fill(C, Instance, Keys, Code) ->
+    Fill = fun(Key) ->
+        {Refusal, _, Count} = run(C, many_casts, Instance, Key, <<0:?MIB/unit:8>>, 100),
+        ?assertEqual(Code, Refusal, {Key, Count}),
+        Count
+    end,
+    lists:map(Fill, Keys).
 
 %% A cast that has timed out may arrive too.
 await_counts(Node, Keys, Counts) ->
