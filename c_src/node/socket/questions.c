@@ -6,6 +6,11 @@
  * delays nothing.  The first that expects a process gets the request.  If all
  * are frozen, the daemon's replica of a plain registry decides.
  *
+ * A program that casts to many unknown keys of a plain registry cannot afford a
+ * round trip for each.  So for a second after a denial, it is refused any key
+ * that has not lost a holder (lost_keys.h) without a question.  The replica may
+ * lag behind a start, so the reply to a call ends that second.
+ *
  * When room is short, the question has the form `surplus'.  The relays then
  * also deny a child that is down, as opposed to one that is moving. */
 #include "socket/lane.h"
@@ -16,6 +21,9 @@
 
 /* A question is asked again after this time without a useful answer. */
 #define REPEAT_MS 1000u
+
+/* One round trip in this time hardly slows a program down. */
+#define UNASKED_MS 1000u
 
 static struct catalog_key
 question_key(uint64_t number)
@@ -56,6 +64,35 @@ ask_relay(void *user, struct relay *relay, struct term_slice instance)
   term_writer_deinit(&message);
 }
 
+bool
+question_is_needless(const struct errand *errand)
+{
+  const struct lane *const lane = errand->lane;
+  struct server *const server = lane->server;
+  return errand->request.op == SOCKET_SEND && lane->trip.relay == NULL &&
+         errand->question.asked_ms == 0 &&
+         uv_now(server->config.loop) < lane->program->unasked_until_ms &&
+         !lost_keys_has(&server->lost_keys, errand->instance,
+                        errand->request.key);
+}
+
+/* The key stays lost if it was denied for a call or as a surplus, since its
+ * child may be down.  So it does if a node has not answered, which may be the
+ * only one with the child's supervisor. */
+static void
+remember_denial(const struct errand *errand)
+{
+  const struct lane *const lane = errand->lane;
+  struct server *const server = lane->server;
+  if (errand->request.op != SOCKET_SEND || lane->program == NULL) {
+    return;
+  }
+  lane->program->unasked_until_ms = uv_now(server->config.loop) + UNASKED_MS;
+  if (!errand->is_surplus && errand->question.unanswered == 0) {
+    lost_keys_deny(&server->lost_keys, errand->instance, errand->request.key);
+  }
+}
+
 enum verdict
 question_verdict(struct errand *errand)
 {
@@ -82,6 +119,9 @@ question_verdict(struct errand *errand)
     return VERDICT_OPEN;
   }
   list_remove(&question->entry.link);
+  if (question->verdict == VERDICT_NOT_FOUND) {
+    remember_denial(errand);
+  }
   if (question->verdict > VERDICT_NOT_READY) {
     return question->verdict;
   }
@@ -147,6 +187,10 @@ questions_take_answer(struct server *server, const struct dist_message *message)
   if (verdict == VERDICT_EXPECTED) {
     question->verdict = verdict;
     question->answerer = message->peer;
+    if (!names_have_supervisor(server, errand->instance)) {
+      lost_keys_confirm(&server->lost_keys, errand->instance,
+                        errand->request.key);
+    }
     list_remove(&entry->link);
   } else if (verdict > VERDICT_NOT_READY && question->verdict == VERDICT_OPEN) {
     question->verdict = verdict;

@@ -201,6 +201,11 @@ void
 server_replica_changed(struct server *server, struct instance *instance)
 {
   topics_rebind(&server->topics, instance);
+  for (size_t i = 0; i < server->config.instances_count; i++) {
+    if (server->feeds[i].instance == instance) {
+      lost_keys_follow(&server->feeds[i]);
+    }
+  }
 }
 
 /*--------------------------------------------------------------------
@@ -347,6 +352,12 @@ init(struct server *server, const struct server_config *config)
   list_init(&server->orphans);
   list_init(&server->stalled);
   catalog_init(&server->catalog);
+  server->lost_keys.loop = config->loop;
+  for (size_t i = 0; i < config->instances_count; i++) {
+    server->feeds[i] =
+      (struct lost_feed){ &server->lost_keys, config->instances[i] };
+    lost_keys_follow(&server->feeds[i]);
+  }
   list_init(&server->pending);
   list_init(&server->listings);
   topics_init(&server->topics, config->loop, config->turn, &server->mem,
@@ -376,7 +387,8 @@ init(struct server *server, const struct server_config *config)
 bool
 server_start(struct server **out, const struct server_config *config)
 {
-  struct server *const server = calloc(1, sizeof *server);
+  struct server *const server = calloc(
+    1, sizeof *server + config->instances_count * sizeof(struct lost_feed));
   const char *wrong = strerror(ENOMEM);
   *out = server;
   if (server != NULL) {
@@ -423,6 +435,9 @@ server_stop(struct server *server)
       watchers_release(list_thing(link, struct program, link));
     }
     topics_close(&server->topics);
+    for (size_t i = 0; i < server->config.instances_count; i++) {
+      lost_keys_unfollow(&server->feeds[i]);
+    }
     read_forget(server, NULL);
     pending_forget(server, NULL);
     relay_forget(server, NULL);
