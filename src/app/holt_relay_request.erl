@@ -11,19 +11,22 @@
 -export_type([request/0, sent/0]).
 
 %% `IsKnown' says that the daemon has the key.  The timeout is what was left when the daemon sent
-%% the request.
+%% the request.  If the instance is the empty atom, the key of a message is a pid of this node.
 -type request() ::
     {holt_relay_target:form(), Tag :: term(), Instance :: atom(), Key :: term(), Message :: term(),
         {IsKnown :: boolean(), holt_remote:timeout_ms()}}
     | {entity, Tag :: term(), Type :: atom(), Id :: term(), holt_relay_entity:operation(),
         holt_relay_entity:options()}.
--type sent() :: {sent, holt_target:target()} | dropped | not_ready.
+-type sent() :: {sent, holt_target:target()} | delivered | dropped | not_ready.
 
 %%--------------------------------------------------------------------
 %% Messages
 
 %% @doc Sends a message if its target needs no waiting for.
 -spec try_send(request(), Program :: pid()) -> sent() | wait.
+try_send({_Form, _, '', Pid, Message, _}, _Program) when node(Pid) =:= node() ->
+    Pid ! Message,
+    delivered;
 try_send({Form, _, Instance, Key, Message, _}, Program) ->
     Entity = {holt_target_entity, {Instance, Key}},
     case {holt_relay_target:is_entity_type(Instance), Form} of

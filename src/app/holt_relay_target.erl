@@ -105,6 +105,8 @@ missing(Instance, IsKnown) ->
 %% daemon keeps a `surplus' request only if its target is not down.
 -spec expects(form() | surplus, Instance :: atom(), Key :: term()) ->
     ok | not_found | not_ready | no_entity_type | bad_id.
+expects(send, '', Pid) when is_pid(Pid) ->
+    ok;
 expects(surplus, Instance, Key) ->
     case {expects(cast, Instance, Key), find(cast, Instance, Key)} of
         {ok, {_, _} = Target} -> expects_surplus(Target);

@@ -20,7 +20,7 @@
 %% running, and may need a reply or the exit of the program to get on.
 -module(holt_relay_trip).
 
--export([start_link/2]).
+-export([start_link/2, sync/2]).
 %% For spawn and hibernation
 -export([loop/1]).
 
@@ -61,6 +61,20 @@
 start_link(Daemon, Id) ->
     spawn_link(?MODULE, loop, [#trip{daemon = Daemon, id = Id}]).
 
+%% @doc Waits until the process has sent the messages that it has got so far, except those that wait
+%% for their target or behind a call.
+-spec sync(Trip :: pid(), Ms :: pos_integer()) -> ok.
+sync(Pid, Ms) ->
+    Alias = monitor(process, Pid, [{alias, demonitor}]),
+    Pid ! {sync, Alias},
+    receive
+        {Alias, synced} -> ok;
+        {'DOWN', Alias, process, _, _} -> ok
+    after Ms -> ok
+    end,
+    true = demonitor(Alias, [flush]),
+    ok.
+
 %% @private
 -spec loop(#trip{}) -> no_return().
 loop(Trip) ->
@@ -100,6 +114,9 @@ handle({stuck, Worker}, #trip{worker = Worker, daemon = Daemon, id = Id} = Trip)
     Trip;
 handle({stuck, _Earlier}, Trip) ->
     watch_worker(Trip);
+handle({sync, Alias}, Trip) ->
+    Alias ! {Alias, synced},
+    Trip;
 handle({cancel, Tag}, Trip) ->
     cancel(Tag, Trip);
 handle(report, Trip) ->
@@ -187,7 +204,7 @@ sender_exited(_Crash, #trip{worker = {_, Number}} = Trip) ->
 -spec after_message(holt_relay_request:sent(), pos_integer(), Program :: pid(), #trip{}) -> #trip{}.
 after_message({sent, Target}, Number, Program, #trip{unconfirmed = Targets} = Trip) ->
     take(Number, Trip#trip{unconfirmed = Targets#{Target => Program}});
-after_message(dropped, Number, _Program, Trip) ->
+after_message(Done, Number, _Program, Trip) when Done =:= delivered; Done =:= dropped ->
     take(Number, Trip);
 after_message(not_ready, Number, _Program, Trip) ->
     refuse(Number, Trip).

@@ -325,6 +325,24 @@ lane_new(struct program *program)
   return lane;
 }
 
+struct lane *
+lane_for_process(struct program *program, const struct term_pid *pid)
+{
+  struct lane *const lane = lane_new(program);
+  if (lane == NULL) {
+    return NULL;
+  }
+  struct term_writer bytes;
+  term_writer_init(&bytes, &program->server->mem, 0);
+  term_put_pid(&bytes, pid);
+  const bool ok =
+    bytes.error == 0 &&
+    add_alias(lane, lane_key(program->id, NULL, term_writer_slice(&bytes)));
+  term_writer_deinit(&bytes);
+  lane_stall(lane); /* That frees it if it stays empty. */
+  return ok ? lane : NULL;
+}
+
 static void
 lane_free(struct lane *lane)
 {
@@ -610,9 +628,13 @@ enqueue(struct program *program, const struct request *request,
     errand->is_surplus = is_surplus;
     errand_wait(errand, &lane->waiting);
     lane->has_had_message |= request->op == SOCKET_SEND;
+    lane->has_had_key |= target->instance != NULL;
     outage_note_holder(lane, target->instance, target->home);
+    /* A message that only follows others by pid may have to wait at a fence,
+     * and its program with it. */
     if (is_behind && request->op == SOCKET_SEND &&
-        target->by_pid.bytes.size > 0) {
+        target->by_pid.bytes.size > 0 &&
+        (lane->has_had_key || lane->waiting.next != &errand->link)) {
       errand_own(errand);
     }
   }

@@ -25,6 +25,11 @@ mark_lanes(struct list *lanes, const struct dist_peer *peer, enum outage outage)
   list_each(link, lanes)
   {
     struct lane *const lane = list_thing(link, struct lane, link);
+    /* A message by pid has no other way, and later ones must not pass it. */
+    if (outage == OUTAGE_SILENT && !lane->has_had_key &&
+        lane->trip.relay != NULL && lane->trip.relay->peer == peer) {
+      lane->trip.is_kept = true;
+    }
     if (lane->home != peer) {
       continue;
     }

@@ -68,6 +68,19 @@ signal_send(struct errand *errand)
   errand_free(errand);
 }
 
+bool
+signal_is_fenced(const struct errand *errand)
+{
+  struct program *const program = errand->lane->program;
+  struct term_pid pid;
+  return errand->request.op == SOCKET_REPLY && program != NULL &&
+         read_receiver(&errand->request, &pid) &&
+         fence_holds_reply(program,
+                           dist_peer_by_node(program->server->config.dist,
+                                             pid.node.bytes, pid.node.size),
+                           errand->serial);
+}
+
 void
 signals_go_ahead(struct lane *lane)
 {
@@ -100,6 +113,28 @@ hold(struct server *server, uint32_t program, const struct request *request)
   return true;
 }
 
+/* The caller may go on to ask a process that the program has sent a message. */
+static bool
+hold_at_fence(struct program *program, const struct request *reply)
+{
+  struct server *const server = program->server;
+  struct term_pid pid;
+  if (!read_receiver(reply, &pid) ||
+      !fence_holds_reply(
+        program,
+        dist_peer_by_node(server->config.dist, pid.node.bytes, pid.node.size),
+        UINT64_MAX) ||
+      lane_of_process(server, program->id, &pid) != NULL) {
+    return false;
+  }
+  struct lane *const lane = lane_for_process(program, &pid);
+  if (lane == NULL) {
+    return false;
+  }
+  lane->has_had_message = true; /* The next signal follows this one. */
+  return lane_add(lane, reply);
+}
+
 bool
 signals_hold_reply(struct program *program, const struct request *request)
 {
@@ -107,7 +142,8 @@ signals_hold_reply(struct program *program, const struct request *request)
                                  .key = request->key,
                                  .value = request->value };
   return !list_is_empty(&program->lanes) &&
-         hold(program->server, program->id, &reply);
+         (hold(program->server, program->id, &reply) ||
+          hold_at_fence(program, &reply));
 }
 
 void

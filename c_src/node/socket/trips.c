@@ -127,6 +127,12 @@ post_errand(struct errand *errand, struct relay *relay, uint64_t trip,
     begin(lane, relay, trip);
   }
   errand->number = ++lane->trip.last;
+  if (errand->request.op != SOCKET_SEND) {
+    lane->trip.last_call = errand->number;
+  } else if (errand->instance == NULL) {
+    lane->trip.last_by_pid = errand->number;
+    relay->by_pid_ms = uv_now(lane->server->config.loop);
+  }
   lane->trip.is_hurried = false;
   list_remove(&errand->entry.link);
   list_remove(&errand->question.entry.link);

@@ -15,7 +15,9 @@
 -define(MIB, (1 bsl 20)).
 -define(WAIT_MS, 50000).
 
-all() -> [in_a_cluster | holt_ct:extended([at_the_limits, beside_a_silent_node, in_an_outage])].
+all() ->
+    Extended = [at_the_limits, beside_a_silent_node, after_a_crash, in_an_outage],
+    [in_a_cluster | holt_ct:extended(Extended)].
 
 init_per_suite(Config) -> holt_ct_daemon:init_suite(holt_ct_daemon:init_case(?R, Config)).
 end_per_suite(_Config) -> ok.
@@ -30,6 +32,9 @@ in_a_cluster(Config) ->
         fun no_way_overtakes_a_cast/2,
         fun a_local_name_and_a_group_follow_a_cast/2,
         fun a_pid_follows_a_cast_to_another_process/2,
+        fun keys_and_pids_need_no_round_trips/2,
+        fun a_reply_follows_a_message_by_pid/2,
+        fun unknown_keys_need_no_round_trips/2,
         fun a_reply_follows_a_cast/2,
         fun an_exit_follows_the_casts/2,
         fun a_start_gets_its_reply/2,
@@ -59,6 +64,9 @@ at_the_limits(Config) ->
 
 beside_a_silent_node(Config) ->
     play(Config, [fun a_silent_node_ends_async_calls/2]).
+
+after_a_crash(Config) ->
+    play(Config, [fun the_keys_of_a_lost_node_stay_known/2]).
 
 in_an_outage(Config) ->
     play(Config, [fun casts_outlast_a_disconnection/2, fun casts_outlast_a_silence/2]).
@@ -218,6 +226,99 @@ a_pid_follows_a_cast_to_another_process(#{nodes := [A | _]} = World, C) ->
     holt_ct:await_equal(600, fun() -> length(log(A, writer)) end),
     Place = maps:from_list([{N, I} || {I, N} <- lists:enumerate(log(A, writer))]),
     ?assertEqual([], [N || N <- Numbers, map_get(N, Place) < map_get(-N, Place)]).
+
+%% The daemon passes all messages on before the relay has reported on any.  A trace of the trips
+%% shows the order in which they reach three processes.
+keys_and_pids_need_no_round_trips(#{nodes := [A | _]} = World, C) ->
+    [Left, Right, Other] = Pids = [start(World, A, Key) || Key <- [left, right, by_pid]],
+    Ways = [
+        {1, {cast, ?R, left}},
+        {2, {send, null, Left}},
+        {3, {cast, ?R, right}},
+        {4, {send, null, Other}},
+        %% Casts to different keys have no order.
+        {5, {cast, ?R, left}},
+        {5, {cast, ?R, right}},
+        {6, {send, null, Other}}
+    ],
+    Sends = [{Round + Step, Way} || Round <- lists:seq(0, 290, 10), {Step, Way} <- Ways],
+    Tracer = call(A, erlang, spawn, [?MODULE, await_arrivals, []]),
+    Flags = [send, set_on_spawn, strict_monotonic_timestamp, {tracer, Tracer}],
+    ok = call(A, sys, suspend, [holt_relay]),
+    Relay = call(A, erlang, whereis, [holt_relay]),
+    1 = call(A, erlang, trace, [Relay, true, Flags]),
+    [?OK = run(C, F, Instance, To, N) || {N, {F, Instance, To}} <- Sends],
+    await_sent(C, A),
+    {messages, Queued} = call(A, erlang, process_info, [Relay, messages]),
+    ?assertEqual(length(Sends), length([N || {trip, _, _, {N, _, _}} <- Queued])),
+    ok = call(A, sys, resume, [holt_relay]),
+    [?OK = run(C, call, null, Pid, log) || Pid <- [Left, Right, Other]],
+    ?assertEqual([N || {N, _} <- Sends], call(A, ?MODULE, arrivals, [Tracer, Pids])),
+    1 = call(A, erlang, trace, [Relay, false, [all]]).
+
+await_arrivals() ->
+    receive
+        {arrivals, From} -> From ! {arrivals, element(2, process_info(self(), messages))}
+    end.
+
+arrivals(Tracer, Pids) ->
+    Ref = erlang:trace_delivered(all),
+    receive
+        {trace_delivered, all, Ref} -> Tracer ! {arrivals, self()}
+    end,
+    receive
+        {arrivals, Events} ->
+            Sent = [{At, M} || {trace_ts, _, send, M, To, At} <- Events, lists:member(To, Pids)],
+            [N || {_, M} <- lists:sort(Sent), N <- [M || is_integer(M)] ++ cast_of(M)]
+    end.
+
+cast_of({'$gen_cast', Request}) -> [Request];
+cast_of(_Message) -> [].
+
+%% The caller stays in its call while the relay has the message to another process.
+a_reply_follows_a_message_by_pid(#{nodes := [A | _]} = World, C) ->
+    [_, Told, _] = [start(World, A, Key) || Key <- [before, told, caller]],
+    {ok, Caller, _} = run(C, whereis, ?R, caller),
+    {ok, _, Call} = run(C, call_async, null, Caller, call_back),
+    {call, ping, _} = next(C),
+    ok = call(A, sys, suspend, [holt_relay]),
+    Began = holt_deadline:now_ms(),
+    ?OK = run(C, cast, ?R, before, 1),
+    ?OK = run(C, send, null, Told, 2),
+    ?OK = run(C, reply, null, null, pong),
+    await_sent(C, A),
+    {current_function, {Module, _, _}} = call(A, erlang, process_info, [Caller, current_function]),
+    %% After half a second, the daemon takes the node for frozen.
+    ?assert(Module =:= gen orelse holt_deadline:now_ms() - Began >= 490, Module),
+    ok = call(A, sys, resume, [holt_relay]),
+    ?assertEqual({reply, Call, pong}, next(C)),
+    ?assertMatch({ok, [2], _}, run(C, call, null, Told, log)).
+
+%% The daemon asks once a second, after a call, and about each key that has lost its holder.
+unknown_keys_need_no_round_trips(#{nodes := [A | _] = Nodes, daemon := Daemon} = World, C) ->
+    take_down(World, A, resting),
+    [Gone] = start_plain(World, A, gone, 1),
+    ok = call(A, gen_server, stop, [holt_ct_program:via(?R, Gone)]),
+    holt_ct_daemon:await_answer(A, Daemon, {whereis, ?R, Gone}, undefined),
+    Miss = fun(Key) -> expect(not_found, "no process", run(C, cast, ?R, Key, 0)) end,
+    Function = {holt_relay_target, expects, 3},
+    1 = call(A, erlang, trace_pattern, [Function, true, [call_count]]),
+    [Miss(Key) || N <- lists:seq(1, 300), Key <- [{offline, N}, Gone]],
+    {call_count, Questions} = call(A, erlang, trace_info, [Function, call_count]),
+    1 = call(A, erlang, trace_pattern, [Function, false, [call_count]]),
+    ?assert(Questions < 100, Questions),
+    ?OK = run(C, cast, ?R, resting, 1),
+    bring_up(Nodes, resting),
+    holt_ct:await_equal([1], fun() -> log(A, resting) end),
+
+    %% The daemon has yet to hear of the name when the call has started its process.
+    Miss(newcomer),
+    Start = [holt_ct_program:via(?R, newcomer), holt_ct_session, {newcomer, 0}, []],
+    ok = call(A, sys, suspend, ['holt.sessions']),
+    {ok, {ok, _}, _} = run(C, call, null, {rex, A}, {call, gen_server, start, Start, user}),
+    ?OK = run(C, cast, ?R, newcomer, 1),
+    ok = call(A, sys, resume, ['holt.sessions']),
+    holt_ct:await_equal([1], fun() -> log(A, newcomer) end).
 
 a_reply_follows_a_cast(#{nodes := [A | _]} = World, C) ->
     Pid = start(World, A, asker),
@@ -553,6 +654,19 @@ a_silent_node_ends_async_calls(#{nodes := [A, B] = Nodes} = World, C) ->
     {ok, _, Again} = run(C, call_async, ?R, moves, 2, -1),
     ?assertEqual({reply, Again, 2}, next(C)),
     ok = holt_test:kill(B).
+
+%% The daemon sees no removal of the key, and the child's failover does not succeed.
+the_keys_of_a_lost_node_stay_known(#{nodes := [A, B] = Nodes, daemon := Daemon} = World, C) ->
+    _ = start(World, B, orphan),
+    [Plain] = start_plain(World, B, mortal, 1),
+    [_, _, Third] = holt_ct_session:add_node(World, Nodes, #{}),
+    holt_ct_session:fail_starts([A, Third], orphan, true),
+    ok = holt_test:kill(B),
+    holt_ct_daemon:await_answer(A, Daemon, {whereis, ?R, Plain}, undefined),
+    [expect(not_found, "no process", run(C, cast, ?R, Key, 0)) || Key <- [nobody, Plain]],
+    ?OK = run(C, cast, ?R, orphan, 1),
+    bring_up([A, Third], orphan),
+    holt_ct:await_equal([1], fun() -> log(A, orphan) end).
 
 %%--------------------------------------------------------------------
 %% Helpers

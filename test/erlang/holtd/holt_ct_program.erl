@@ -131,7 +131,7 @@ expect(Code, Regex, {Actual, Text, _} = Result) ->
 %% @doc Returns the processes of the trips that go through this node.
 -spec trips() -> [pid()].
 trips() ->
-    {data, _Proxies, Trips, _Daemons} = sys:get_state(holt_relay),
+    {data, _Proxies, Trips, _Daemons, _ByKey, _ByPid} = sys:get_state(holt_relay),
     maps:values(Trips).
 
 %% @doc Returns the processes with which those trips wait for a target or for a reply.
