@@ -10,9 +10,8 @@
 
 #define SOCKET_VERSION 1u
 
-/* A daemon of revision 1 serves the requests up to SOCKET_CLOSE, and one of
- * revision 2 up to SOCKET_NEXT_HOLDER.  It closes the connection after any
- * other. */
+/* It grows with each new request.  A daemon closes the connection after a
+ * request that it does not know. */
 #define SOCKET_REVISION 3u
 
 /* The async calls that a program may have open. */

@@ -62,7 +62,7 @@ holt_connect(const char *path, holt_client_error *error)
   const bool ok =
     holt__client_open(client, path) == 0 &&
     run_with_number(client, SOCKET_HELLO, SOCKET_VERSION, &client->self) == 0 &&
-    holt__request_ask_for_revision(client) == 0;
+    holt__request_check_revision(client) == 0;
   *error = client->error;
   if (!ok) {
     release(client);
@@ -177,8 +177,7 @@ int
 holt_standby(holt_client *client, const char *registry, const ei_x_buff *key,
              const ei_x_buff *value)
 {
-  const int rv = holt__request_begin_revised(client, __func__, 2);
-  return rv != 0 ? rv : claim(client, SOCKET_STANDBY, registry, key, value);
+  return claim(client, SOCKET_STANDBY, registry, key, value);
 }
 
 int
@@ -234,8 +233,7 @@ holt_lookup(holt_client *client, const char *registry, const ei_x_buff *key,
   if (ei_x_new(&pair) != 0) {
     return holt__client_fail(client, HOLT_CLIENT_NO_MEMORY, "out of memory");
   }
-  int rv = holt__request_begin_revised(client, __func__, 3);
-  rv = rv != 0 ? rv : run_with_key(client, SOCKET_LOOKUP, registry, key, &pair);
+  int rv = run_with_key(client, SOCKET_LOOKUP, registry, key, &pair);
   rv = rv != 0 ? rv : split_pair(client, &pair, pid, value);
   (void)ei_x_free(&pair);
   return rv;
@@ -245,8 +243,7 @@ int
 holt_set_value(holt_client *client, const char *registry, const ei_x_buff *key,
                const ei_x_buff *value)
 {
-  const int rv = holt__request_begin_revised(client, __func__, 3);
-  return rv != 0 ? rv : claim(client, SOCKET_SET_VALUE, registry, key, value);
+  return claim(client, SOCKET_SET_VALUE, registry, key, value);
 }
 
 int
@@ -339,8 +336,7 @@ int
 holt_call_async(holt_client *client, const char *registry, const ei_x_buff *to,
                 const ei_x_buff *request, int timeout_ms, uint32_t *call)
 {
-  int rv = holt__request_begin_revised(client, __func__, 3);
-  rv = rv != 0 ? rv : begin_with_destination(client, registry, to);
+  int rv = begin_with_destination(client, registry, to);
   rv = rv != 0 ? rv : holt__request_put_term(client, "request", request);
   rv = rv != 0 ? rv
                : holt__request_put_number(
@@ -353,7 +349,7 @@ holt_call_async(holt_client *client, const char *registry, const ei_x_buff *to,
 int
 holt_cancel(holt_client *client, uint32_t call)
 {
-  int rv = holt__request_begin_revised(client, __func__, 3);
+  int rv = holt__request_begin(client);
   if (rv != 0 || !holt__ids_has(&client->calls, call)) {
     return rv;
   }

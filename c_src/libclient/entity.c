@@ -106,7 +106,7 @@ holt_call_entity(holt_client *client, const char *type, const ei_x_buff *id,
                              flags);
   }
   struct attempts attempts = holt__request_attempts(timeout_ms);
-  int rv = holt__request_begin_revised(client, __func__, 2);
+  int rv = holt__request_begin(client);
   rv = rv != 0 ? rv : put_request(client, type, id, request, &attempts);
   return rv != 0 ? rv : run(client, &attempts, flags, reply);
 }
@@ -116,7 +116,7 @@ holt_cast_confirmed(holt_client *client, const char *type, const ei_x_buff *id,
                     const ei_x_buff *request, int timeout_ms)
 {
   struct attempts attempts = holt__request_attempts(timeout_ms);
-  int rv = holt__request_begin_revised(client, __func__, 2);
+  int rv = holt__request_begin(client);
   rv = rv != 0 ? rv : put_request(client, type, id, request, &attempts);
   return rv != 0 ? rv
                  : run(client, &attempts, SOCKET_CAST | SOCKET_RETRY, NULL);

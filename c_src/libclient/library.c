@@ -31,7 +31,7 @@ holt_strerror(int code)
     [-HOLT_CLIENT_NO_MEMORY] = "out of memory",
     [-HOLT_CLIENT_TIMEOUT] = "the timeout has passed",
     [-HOLT_CLIENT_DISCONNECTED] = "the client is disconnected from the daemon",
-    [-HOLT_CLIENT_UNSUPPORTED] = "the daemon is too old for this function",
+    [-HOLT_CLIENT_UNSUPPORTED] = "the daemon is too old for this library",
     [-HOLT_CLIENT_OUTCOME_UNKNOWN] = "the change may have been stored",
   };
   const int count = (int)(sizeof texts / sizeof texts[0]);

@@ -6,10 +6,9 @@
 
 /* role is the name of the argument that holds the instance. */
 static int
-begin(holt_client *client, const char *function, const char *role,
-      const char *instance)
+begin(holt_client *client, const char *role, const char *instance)
 {
-  const int rv = holt__request_begin_revised(client, function, 2);
+  const int rv = holt__request_begin(client);
   return rv != 0 ? rv : holt__request_put_instance(client, role, instance);
 }
 
@@ -17,7 +16,7 @@ int
 holt_get(holt_client *client, const char *map, const ei_x_buff *key,
          ei_x_buff *value)
 {
-  int rv = begin(client, __func__, "map", map);
+  int rv = begin(client, "map", map);
   rv = rv != 0 ? rv : holt__request_put_term(client, "key", key);
   return rv != 0
            ? rv
@@ -70,7 +69,7 @@ int
 holt_list_entries(holt_client *client, const char *map, uint64_t *cursor,
                   ei_x_buff *page)
 {
-  const int rv = begin(client, __func__, "map", map);
+  const int rv = begin(client, "map", map);
   return rv != 0 ? rv : run_page(client, SOCKET_ENTRIES, cursor, page);
 }
 
@@ -78,7 +77,7 @@ int
 holt_list_members(holt_client *client, const char *scope,
                   const ei_x_buff *group, uint64_t *cursor, ei_x_buff *page)
 {
-  int rv = begin(client, __func__, "scope", scope);
+  int rv = begin(client, "scope", scope);
   rv = rv != 0 ? rv : holt__request_put_term(client, "group", group);
   return rv != 0 ? rv : run_page(client, SOCKET_MEMBERS, cursor, page);
 }
@@ -90,7 +89,7 @@ int
 holt_watch_name(holt_client *client, const char *registry, const ei_x_buff *key,
                 uint32_t *watch)
 {
-  int rv = begin(client, __func__, "registry", registry);
+  int rv = begin(client, "registry", registry);
   rv = rv != 0 ? rv : holt__request_put_term(client, "key", key);
   return rv != 0 ? rv
                  : holt__request_run_watch(client, SOCKET_WATCH_NAME, watch);
@@ -100,7 +99,7 @@ int
 holt_watch_group(holt_client *client, const char *scope, const ei_x_buff *group,
                  uint32_t *watch)
 {
-  int rv = begin(client, __func__, "scope", scope);
+  int rv = begin(client, "scope", scope);
   rv = rv != 0 ? rv : holt__request_put_term(client, "group", group);
   return rv != 0 ? rv
                  : holt__request_run_watch(client, SOCKET_WATCH_GROUP, watch);
@@ -109,6 +108,6 @@ holt_watch_group(holt_client *client, const char *scope, const ei_x_buff *group,
 int
 holt_unwatch(holt_client *client, uint32_t watch)
 {
-  const int rv = holt__request_begin_revised(client, __func__, 2);
+  const int rv = holt__request_begin(client);
   return rv != 0 ? rv : holt_demonitor(client, watch);
 }

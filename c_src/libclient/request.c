@@ -322,8 +322,7 @@ int
 holt__request_run_call(holt_client *client, int timeout_ms, ei_x_buff *reply)
 {
   const size_t fixed_size = client->out.size;
-  if (client->revision < 2 ||
-      fixed_size + NUMBER_BYTES_MAX > SOCKET_FRAME_BYTES_MAX) {
+  if (fixed_size + NUMBER_BYTES_MAX > SOCKET_FRAME_BYTES_MAX) {
     return holt__request_run(client, SOCKET_CALL, timeout_ms, reply);
   }
   struct attempts attempts = holt__request_attempts(timeout_ms);
@@ -391,9 +390,10 @@ holt__request_run_watch(holt_client *client, enum socket_op op,
 
 /* A daemon of revision 1 answers this cancel with []. */
 int
-holt__request_ask_for_revision(holt_client *client)
+holt__request_check_revision(holt_client *client)
 {
   ei_x_buff result;
+  unsigned long revision = 1;
   int index = 0;
   if (ei_x_new(&result) != 0) {
     return holt__client_fail(client, HOLT_CLIENT_NO_MEMORY, "out of memory");
@@ -403,25 +403,13 @@ holt__request_ask_for_revision(holt_client *client)
   rv = rv != 0 ? rv
                : holt__request_run(client, SOCKET_CANCEL, client->timeout_ms,
                                    &result);
-  if (rv == 0 && ei_decode_ulong(result.buff, &index, &client->revision) != 0) {
-    client->revision = 1;
+  if (rv == 0 && (ei_decode_ulong(result.buff, &index, &revision) != 0 ||
+                  revision < SOCKET_REVISION)) {
+    rv = holt__client_fail(client, HOLT_CLIENT_UNSUPPORTED,
+                           "holtd speaks revision %lu of the socket protocol, "
+                           "and this library needs %u; upgrade holtd",
+                           revision, SOCKET_REVISION);
   }
   (void)ei_x_free(&result);
   return rv;
-}
-
-int
-holt__request_begin_revised(holt_client *client, const char *function,
-                            unsigned revision)
-{
-  if (client == NULL) {
-    return HOLT_CLIENT_BADARG;
-  }
-  if (client->revision < revision) {
-    return holt__client_fail(
-      client, HOLT_CLIENT_UNSUPPORTED,
-      "%s() needs holtd %s or later, and this daemon is older; upgrade it",
-      function, revision == 2 ? "0.6.0" : "0.10.0");
-  }
-  return holt__request_begin(client);
 }

@@ -8,13 +8,8 @@
 /* The functions that build a request return 0 or an error. */
 int holt__request_begin(holt_client *client);
 
-/* The same for a request of revision 2 or 3, which would make an older daemon
- * close the connection.  function is the caller's name, for errors. */
-int holt__request_begin_revised(holt_client *client, const char *function,
-                                unsigned revision);
-
-/* Sets client->revision. */
-int holt__request_ask_for_revision(holt_client *client);
+/* Fails with HOLT_CLIENT_UNSUPPORTED if the daemon is too old. */
+int holt__request_check_revision(holt_client *client);
 
 int holt__request_put_bytes(holt_client *client, const void *bytes,
                             size_t size);
@@ -38,7 +33,7 @@ void holt__request_post_cancel(holt_client *client, uint32_t id);
 int holt__request_run(holt_client *client, enum socket_op op, int timeout_ms,
                       ei_x_buff *result);
 
-/* Runs a call, and sends its timeout along if the daemon can take that. */
+/* Runs a call, and sends its timeout along if the frame has room for it. */
 int holt__request_run_call(holt_client *client, int timeout_ms,
                            ei_x_buff *reply);
 

@@ -24,7 +24,6 @@ struct holt_client {
   bool disconnected; /* Only what is in the input buffer is left. */
   int timeout_ms;
   uint32_t last_id;
-  unsigned long revision; /* The daemon's. */
   ei_x_buff self;
   struct buffer out;
   struct buffer in;

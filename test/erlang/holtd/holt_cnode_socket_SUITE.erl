@@ -19,7 +19,7 @@
 -define(ENTITY, 14).
 -define(STANDBY, 20).
 
-all() -> [socket_file, {group, shared}].
+all() -> [socket_file, an_old_daemon_is_refused, {group, shared}].
 
 groups() ->
     [{shared, [], [bad_frames, floods, floods_a_frozen_node, too_many_programs]}].
@@ -55,6 +55,25 @@ socket_file(Config) ->
     Second = holt_ct_program:start_daemon(Config, Path, [], ["--socket-mode=660"]),
     ?assertEqual(8#660, Mode()),
     holt_daemon:stop(Second).
+
+an_old_daemon_is_refused(Config) ->
+    Options = [{ifaddr, {local, path(Config)}}, binary, {packet, 4}, {active, false}],
+    {ok, Listener} = gen_tcp:listen(0, Options),
+    Play = fun({Answer, Text}) ->
+        C = holt_ct_program:start(path(Config)),
+        holt_ct_program:post(C, connect, null, null, null, 0),
+        {ok, Socket} = gen_tcp:accept(Listener, 30000),
+        Reply = fun(Term) ->
+            {ok, <<_Type, Id:32, _/binary>>} = gen_tcp:recv(Socket, 0, 30000),
+            <<131, Bytes/binary>> = term_to_binary(Term),
+            ok = gen_tcp:send(Socket, <<1, Id:32, 97, 0, Bytes/binary>>)
+        end,
+        lists:foreach(Reply, [self(), Answer]),
+        holt_ct_program:expect(unsupported, Text, holt_ct_program:result(C)),
+        holt_ct_program:stop(C)
+    end,
+    lists:foreach(Play, [{[], "revision 1 .*upgrade holtd"}, {2, "revision 2 .*upgrade holtd"}]),
+    ok = gen_tcp:close(Listener).
 
 bad_frames(Config) ->
     with_bystander(Config, fun(Reg, _, Daemon) ->
