@@ -25,7 +25,7 @@
 
 struct look_row {
   struct text instance; /* Names as they are, in UTF-8. */
-  struct text declared; /* What it belongs to; empty from holtd 0.5.0. */
+  struct text declared; /* What it belongs to; may be empty. */
   bool is_part;
   struct text name;
   struct text node;

@@ -16,7 +16,7 @@
 #define RELAY_NAME "holt_relay"
 /* The relay finds singletons under the free keys of this instance. */
 #define DEFAULT_INSTANCE "holt_default"
-/* A relay that has the timeout gets this long to report what became of it. */
+/* A relay gets this long to report why an entity or a singleton is late. */
 #define REPORT_MS 500u
 
 static const char relay_atom[] = "\x77\x0a" RELAY_NAME;
@@ -285,12 +285,10 @@ send_to_relay(struct calls *calls, struct pending_call *call,
     term_put_atom(&message, instance_name(main));
     term_put_slice(&message, request->key);
   }
-  /* These two do not depend on is_known, which an old relay would miss. */
-  const bool has_timeout =
-    !call->is_cast && (call->is_to_entity || call->singleton != NULL);
-  relay_hints_put(&message, pid->node.size > 0, has_timeout,
-                  request->timeout_ms);
-  call->deadline_ms += has_timeout ? REPORT_MS : 0;
+  relay_hints_put(&message, pid->node.size > 0, request->timeout_ms);
+  if (!call->is_cast && (call->is_to_entity || call->singleton != NULL)) {
+    call->deadline_ms += REPORT_MS;
+  }
   if (call->is_cast) {
     put_cast(&message, request->request);
   } else {

@@ -244,7 +244,7 @@ answer_placement(struct call *call)
       instance_settings(declared.main)->content == SETTINGS_ENTITIES) {
     declared.kind = DECLARED_UNKNOWN; /* Its supervisor has yet to arrive. */
   }
-  placement_put(call->writer, call->commands, &declared);
+  placement_put(call->writer, &declared);
 }
 
 static bool
@@ -742,7 +742,7 @@ is_for(struct call *call, const struct command *command)
   if (command->of == OF_SINGLETONS && !instance_is_typed(call->instance)) {
     commands_put_error(call->writer, "not_ready", untyped);
   } else if (command->of == OF_SINGLETONS) {
-    /* Earlier releases gave this reason for a query without its key. */
+    /* The command `holt' expects this reason for a query without its key. */
     commands_put_error(call->writer,
                        command->arity == 2 ? "unknown_request" : "key_missing",
                        "an argument is missing: only a singleton needs no key");

@@ -72,8 +72,9 @@ look_for_status(void *user, const struct holt_attributes *attributes)
   statuses->without |= !has_status && !holt_actor_is_daemon(attributes->actor);
 }
 
-/* Nodes of release 0.5.0 do not say so in their settings.  Without any node,
- * as after a start from snapshots, a map of states is the only sign. */
+/* A member that the daemon reaches only through another sends no settings.
+ * Without any node, as after a start from snapshots, a map of states is the
+ * only sign. */
 static bool
 has_entities(const struct instance *supervisor, bool has_states)
 {
@@ -221,27 +222,22 @@ declared_worst_part(const struct commands *commands,
   return declared->main;
 }
 
-struct census {
-  const struct commands *commands;
-  size_t nodes;
-};
-
 static void
 count_node(void *user, const struct holt_actor_info *actor)
 {
-  struct census *const census = user;
+  size_t *const nodes = user;
   if (!actor->self && actor->sight != HOLT_SIGHT_ABSENT &&
-      !health_is_daemon(census->commands, actor)) {
-    census->nodes++;
+      !holt_actor_is_daemon(actor->actor)) {
+    (*nodes)++;
   }
 }
 
 size_t
-declared_nodes(const struct commands *commands, const struct declared *declared)
+declared_nodes(const struct declared *declared)
 {
-  struct census census = { .commands = commands };
-  holt_replica_actors(instance_replica(declared->main), count_node, &census);
-  return census.nodes;
+  size_t nodes = 0;
+  holt_replica_actors(instance_replica(declared->main), count_node, &nodes);
+  return nodes;
 }
 
 static void

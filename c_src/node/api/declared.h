@@ -65,8 +65,7 @@ const struct instance *declared_worst_part(const struct commands *commands,
                                            const struct declared *declared);
 
 /* Returns the number of BEAM nodes that are present. */
-size_t declared_nodes(const struct commands *commands,
-                      const struct declared *declared);
+size_t declared_nodes(const struct declared *declared);
 
 /* Appends a phrase such as "12 active" or "running on app@host". */
 void declared_summarize(const struct declared *declared, struct text *summary);

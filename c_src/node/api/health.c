@@ -7,7 +7,6 @@
 #include "snapshot/snapshots.h"
 
 struct survey {
-  const struct commands *commands;
   bool running; /* A reachable BEAM node runs the instance. */
   bool copying; /* The first copy of such a node's data is incomplete. */
   bool peer_up;
@@ -16,24 +15,13 @@ struct survey {
   bool connected; /* To a BEAM node, whatever it runs. */
 };
 
-bool
-health_is_daemon(const struct commands *commands,
-                 const struct holt_actor_info *actor)
-{
-  const struct dist_peer *const peer = dist_peer_by_node(
-    commands->dist, actor->member.node, actor->member.node_size);
-  /* The actor id does not identify a daemon of version 0.1.0. */
-  return holt_actor_is_daemon(actor->actor) ||
-         (peer != NULL && !dist_peer_is_beam(peer));
-}
-
 static void
 survey_actor(void *user, const struct holt_actor_info *actor)
 {
   struct survey *const survey = user;
   const bool reachable =
     actor->sight == HOLT_SIGHT_CONNECTED || actor->sight == HOLT_SIGHT_VOUCHED;
-  if (reachable && !health_is_daemon(survey->commands, actor)) {
+  if (reachable && !holt_actor_is_daemon(actor->actor)) {
     survey->running = true;
     survey->copying |= !actor->caught_up;
   }
@@ -82,7 +70,7 @@ health_of_replication(const struct commands *commands,
 {
   const struct holt_replica *const replica = instance_replica(instance);
   const struct holt_time now = instance_now(instance);
-  struct survey survey = { .commands = commands };
+  struct survey survey = { .running = false };
   holt_replica_actors(replica, survey_actor, &survey);
   holt_replica_peers(replica, &now, survey_peer, &survey);
   dist_peers(commands->dist, survey_node, &survey);

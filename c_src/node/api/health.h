@@ -22,10 +22,6 @@ struct health health_of(const struct commands *commands,
 /* Whether the daemon has started and all its instances are ready. */
 bool health_all_ready(const struct commands *commands);
 
-/* Whether the member is a holtd. */
-bool health_is_daemon(const struct commands *commands,
-                      const struct holt_actor_info *actor);
-
 /* Write [#{instance, ready, state, detail}] for all instances, or for one. */
 void health_put_all(struct term_writer *writer,
                     const struct commands *commands);

@@ -12,7 +12,6 @@
 
 struct members {
   struct term_writer *writer;
-  const struct commands *commands;
   uint32_t count;
 };
 
@@ -59,16 +58,15 @@ add_contender(void *user, const struct holt_actor_info *actor)
 {
   struct members *const members = user;
   if (!actor->self && actor->sight != HOLT_SIGHT_ABSENT &&
-      !health_is_daemon(members->commands, actor)) {
+      !holt_actor_is_daemon(actor->actor)) {
     add_member(members, &actor->member, 1);
   }
 }
 
 static void
-put_members(struct term_writer *writer, const struct commands *commands,
-            const struct declared *declared)
+put_members(struct term_writer *writer, const struct declared *declared)
 {
-  struct members members = { .writer = writer, .commands = commands };
+  struct members members = { .writer = writer };
   const size_t opened = term_open_list(writer);
   if (declared->supervisor != NULL) {
     holt_children_members(instance_replica(declared->supervisor), add_weighted,
@@ -81,8 +79,7 @@ put_members(struct term_writer *writer, const struct commands *commands,
 }
 
 void
-placement_put(struct term_writer *writer, const struct commands *commands,
-              const struct declared *declared)
+placement_put(struct term_writer *writer, const struct declared *declared)
 {
   const bool is_singleton = declared->kind == DECLARED_SINGLETON;
   term_put_map(writer, is_singleton ? 6 : 4);
@@ -93,7 +90,7 @@ placement_put(struct term_writer *writer, const struct commands *commands,
   term_put_atom(writer, "strategy");
   term_put_atom(writer, strategy_of(declared));
   term_put_atom(writer, "members");
-  put_members(writer, commands, declared);
+  put_members(writer, declared);
   if (is_singleton) {
     const struct term_slice node = singleton_of(declared->main).node;
     term_put_atom(writer, "id");

@@ -12,8 +12,7 @@
  * The strategy is hash, random, local, custom or lease, or none for an instance
  * that places nothing, which has no members here.  A singleton adds its id and
  * its node. */
-void placement_put(struct term_writer *writer, const struct commands *commands,
-                   const struct declared *declared);
+void placement_put(struct term_writer *writer, const struct declared *declared);
 
 /* Writes [#{state, pid, member, next}]. */
 void placement_explain_singleton(struct term_writer *writer,

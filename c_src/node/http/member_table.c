@@ -44,7 +44,7 @@ add_row(void *user, const struct holt_actor_info *actor)
     .actor = actor->actor,
     .sight = actor->sight,
     .self = actor->self,
-    .daemon = health_is_daemon(table->commands, actor) &&
+    .daemon = holt_actor_is_daemon(actor->actor) &&
               !holt_actor_is_call_only(actor->actor),
     .paused = actor->paused,
     .absent_s = (size_t)(actor->absent_ms / 1000),
@@ -92,14 +92,12 @@ count_child(void *user, const struct holt_view *view)
 }
 
 bool
-member_table_step(struct member_table *table, const struct commands *commands,
-                  const struct declared *declared)
+member_table_step(struct member_table *table, const struct declared *declared)
 {
   if (table->rows == NULL) {
     const struct holt_replica *const replica = instance_replica(declared->main);
     size_t count = 0;
     holt_replica_actors(replica, count_actor, &count);
-    table->commands = commands;
     table->declared = *declared;
     table->rows = calloc(count, sizeof *table->rows);
     if (table->rows == NULL) {

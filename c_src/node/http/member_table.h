@@ -7,7 +7,6 @@
 
 /* Start with a zeroed struct. */
 struct member_table {
-  const struct commands *commands;
   struct declared declared;
   struct member_row *rows;
   size_t count;
@@ -17,7 +16,6 @@ struct member_table {
 
 /* Does one slice of counting. Returns false when the table can be written. */
 bool member_table_step(struct member_table *table,
-                       const struct commands *commands,
                        const struct declared *declared);
 
 size_t member_table_absent(const struct member_table *table);

@@ -47,7 +47,7 @@ count_cards(const struct commands *commands)
 static void
 put_nodes(struct status_page *page, const struct declared *declared)
 {
-  const size_t nodes = declared_nodes(page->commands, declared);
+  const size_t nodes = declared_nodes(declared);
   const size_t absent = member_table_absent(&page->members);
   html_put(&page->html, "<span class=dim>%zu %s", nodes,
            nodes == 1 ? "node" : "nodes");
@@ -115,7 +115,7 @@ step_card(struct status_page *page, const struct instance *instance)
   if (page->members.rows == NULL && declared.main != instance) {
     return false;
   }
-  if (member_table_step(&page->members, page->commands, &declared)) {
+  if (member_table_step(&page->members, &declared)) {
     return true;
   }
   put_card(page);

@@ -8,8 +8,7 @@
 
 #include "base/term.h"
 
-/* What a supervisor places.  Release 0.5.0 does not say.  From 0.7.0 on, the
- * registry of an entity type says so too. */
+/* What a supervisor places.  The registry of an entity type says so too. */
 enum settings_content {
   SETTINGS_CONTENT_UNKNOWN,
   SETTINGS_CHILDREN,
@@ -26,7 +25,7 @@ struct settings {
 };
 
 /* Reads the map, skipping unknown keys.  A failure changes nothing, and a map
- * of release 0.5.0 keeps the content and the strategy. */
+ * without a content or a strategy keeps the known one. */
 bool settings_read(struct settings *settings, struct holt_etf_reader *reader);
 
 /* Returns hash, random, local or custom. */

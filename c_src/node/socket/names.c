@@ -77,8 +77,9 @@ count_name_bytes(const struct program *program)
 }
 
 /* The keys of an entity type are ids, and their holder gets the entity's
- * requests.  The instance's own settings arrive before its data.  Nodes up to
- * release 0.6.0 reveal the kind only through a part, which may come later. */
+ * requests.  The instance's own settings arrive before its data.  Members that
+ * the daemon reaches only through another reveal the kind only through a part,
+ * which may come later. */
 bool
 names_are_entity_ids(const struct server *server,
                      const struct instance *instance)

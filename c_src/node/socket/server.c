@@ -37,8 +37,7 @@ greet(struct program *program, const struct request *request)
                  term_writer_slice(&program->pid));
 }
 
-/* A cancel of the number 0 asks for the revision, because it is harmless to a
- * daemon of revision 1, which answers []. */
+/* A cancel of the number 0 asks for the revision. */
 static void
 cancel(struct program *program, const struct request *request)
 {
