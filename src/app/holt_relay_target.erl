@@ -153,10 +153,13 @@ expects_surplus({holt_target_singleton, Id} = Target) ->
         {elsewhere, _} -> not_ready;
         _Running -> ok
     end;
-%% A cast to an entity waits in this node's outbox, and in the daemon only while that is full.
+%% A cast to an entity waits in the outbox of its relay's node, and in the daemon only while that is
+%% full.  So that node decides.
 expects_surplus({holt_target_entity, {Type, Id}} = Target) ->
-    IsFull = holt_backlog:is_full(Target) orelse holt_backlog:is_full(Type),
-    found_if(not IsFull orelse is_pid(holt_nif:whereis(Type, Id))).
+    case holt_backlog:is_full(Target) orelse holt_backlog:is_full(Type) of
+        true -> found_if(is_pid(holt_nif:whereis(Type, Id)));
+        false -> not_ready
+    end.
 
 -spec is_down(holt_singleton_sup:config()) -> boolean().
 is_down(#{store := none, name := Sup, id := Id}) -> is_down(Sup, Id);

@@ -11,7 +11,7 @@
 
 -define(TYPE, holt_ct_entity).
 
-all() -> [{group, shared}].
+all() -> [{group, shared}, entities_can_be_down, singletons_can_be_down].
 
 groups() -> [{shared, [], [reaches_entities, reaches_a_singleton]}].
 
@@ -83,6 +83,20 @@ append(Number, State) ->
     timer:sleep(2),
     {noreply, State#{log => [Number | maps:get(log, State, [])]}}.
 
+%% The casts fill the node's queue for the entity, and then the daemon's.
+entities_can_be_down(Config) ->
+    on_own_nodes(fun fill_an_entity/1, Config).
+
+fill_an_entity(Config) ->
+    Start = fun() ->
+        ignore = holt_ct_types:define([stranded]),
+        Store = {holt_ct_tenant_store, #{refusal => fun() -> {error, busy} end}},
+        holt_entity:start_link(stranded, #{store => Store})
+    end,
+    with_program(stranded, [], stranded, Start, Config, fun(_Nodes, C, _Self) ->
+        ?assertMatch({not_found, _, _}, run(C, many_casts, stranded, 1, <<0:(1 bsl 23)>>, 200))
+    end).
+
 reaches_a_singleton(Config) ->
     Child = #{id => billing, start => {gen_server, start_link, [?MODULE, 0, []]}},
     Start = fun() -> holt_singleton:start_link(Child) end,
@@ -111,7 +125,39 @@ reaches_a_singleton(Config) ->
         ?assertMatch({not_found, _, _}, run(C, call, 'Holt', nobody, take))
     end).
 
+%% One has a record that shows its backoff, and the other has a lease.
+singletons_can_be_down(Config) ->
+    on_own_nodes(fun fill_singletons/1, Config).
+
+fill_singletons(Config) ->
+    [A | _] = holt_ct_cluster:nodes_of(Config),
+    Owner = call(A, erlang, spawn, [timer, sleep, [infinity]]),
+    Options = [named_table, public, {heir, Owner, []}],
+    store = call(A, ets, new, [store, Options]),
+    seen = call(A, ets, new, [seen, [duplicate_bag | Options]]),
+    Store = {holt_singleton_lease_SUITE, #{node => A}},
+    Child = fun(Id) -> #{id => Id, start => {gen_server, start_link, [?MODULE, fragile, []]}} end,
+    Start = fun() ->
+        {ok, First} = holt_singleton:start_link(#{child => Child(recorded)}),
+        true = unlink(First),
+        holt_singleton:start_link(#{child => Child(leased), store => Store})
+    end,
+    with_program('Holt', [], holt_default, Start, Config, fun(Nodes, C, _Self) ->
+        Ids = [recorded, leased],
+        Pids = [Pid || Id <- Ids, {ok, {Pid, _}, _} <- [run(C, call, 'Holt', Id, take)]],
+        [ok = call(Node, persistent_term, put, [{?MODULE, fails}, true]) || Node <- Nodes],
+        [true = call(node(Pid), erlang, exit, [Pid, kill]) || Pid <- Pids],
+        Fill = fun(Id) -> run(C, many_casts, 'Holt', Id, <<0:(1 bsl 23)>>, 100) end,
+        [?assertMatch({not_found, _, Count} when Count >= 16, Fill(Id)) || Id <- Ids]
+    end).
+
 %%--------------------------------------------------------------------
+
+%% The casts are still waiting at the end, so the nodes are killed.
+on_own_nodes(Fun, Config) ->
+    Own = holt_ct_daemon:init_group(shared, Config),
+    Fun(Own),
+    lists:foreach(fun holt_test:kill/1, holt_ct_cluster:nodes_of(Own)).
 
 with_program(Flag, Flags, Instance, Start, Config, Fun) ->
     Nodes = holt_ct_cluster:nodes_of(Config),
@@ -128,7 +174,13 @@ with_program(Flag, Flags, Instance, Start, Config, Fun) ->
     holt_ct_program:stop(Program),
     holt_daemon:stop(Daemon).
 
-init(Count) -> {ok, Count}.
+init(fragile) ->
+    case persistent_term:get({?MODULE, fails}, false) of
+        true -> {stop, database_is_down};
+        false -> {ok, 0}
+    end;
+init(Count) ->
+    {ok, Count}.
 
 handle_call(take, _From, Count) -> {reply, {self(), Count}, 0}.
 
