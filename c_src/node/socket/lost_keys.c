@@ -35,7 +35,7 @@ state_at(struct place place)
 static bool
 is_lost(enum lost_state state)
 {
-  return state == LOST_OPEN || state == LOST_SHARED;
+  return state == LOST_OPEN || state == LOST_DOWN || state == LOST_SHARED;
 }
 
 static void
@@ -148,6 +148,13 @@ lost_keys_has(struct lost_keys *keys, const struct instance *instance,
   return place.now_s < place.slot->crowded_until_s || has_rows(instance, key);
 }
 
+bool
+lost_keys_is_down(struct lost_keys *keys, const struct instance *instance,
+                  struct term_slice key)
+{
+  return state_at(place_of(keys, instance, key)) == LOST_DOWN;
+}
+
 void
 lost_keys_confirm(struct lost_keys *keys, const struct instance *instance,
                   struct term_slice key)
@@ -157,12 +164,26 @@ lost_keys_confirm(struct lost_keys *keys, const struct instance *instance,
 }
 
 /* A key that was never lost takes no slot. */
+static void
+deny(struct lost_keys *keys, const struct instance *instance,
+     struct term_slice key, enum lost_state state)
+{
+  const struct place place = place_of(keys, instance, key);
+  if (state_at(place) != LOST_SHARED && lost_keys_has(keys, instance, key)) {
+    set_state(place, state);
+  }
+}
+
 void
 lost_keys_deny(struct lost_keys *keys, const struct instance *instance,
                struct term_slice key)
 {
-  const struct place place = place_of(keys, instance, key);
-  if (state_at(place) != LOST_SHARED && lost_keys_has(keys, instance, key)) {
-    set_state(place, LOST_DENIED);
-  }
+  deny(keys, instance, key, LOST_DENIED);
+}
+
+void
+lost_keys_deny_surplus(struct lost_keys *keys, const struct instance *instance,
+                       struct term_slice key)
+{
+  deny(keys, instance, key, LOST_DOWN);
 }

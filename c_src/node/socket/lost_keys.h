@@ -24,6 +24,7 @@
 enum lost_state {
   LOST_UNUSED,
   LOST_OPEN,   /* A child may take the key again. */
+  LOST_DOWN,   /* Likewise, but no child is on its way to it. */
   LOST_SHARED, /* It has had several rows, whose changes are not reported. */
   LOST_DENIED
 };
@@ -56,10 +57,17 @@ void lost_keys_unfollow(const struct lost_feed *feed);
 bool lost_keys_has(struct lost_keys *keys, const struct instance *instance,
                    struct term_slice key);
 
+/* Returns whether lost_keys_deny_surplus() is the latest news of a key. */
+bool lost_keys_is_down(struct lost_keys *keys, const struct instance *instance,
+                       struct term_slice key);
+
 /* Note what the nodes have said about a key. */
 void lost_keys_confirm(struct lost_keys *keys, const struct instance *instance,
                        struct term_slice key);
 void lost_keys_deny(struct lost_keys *keys, const struct instance *instance,
                     struct term_slice key);
+void lost_keys_deny_surplus(struct lost_keys *keys,
+                            const struct instance *instance,
+                            struct term_slice key);
 
 #endif /* HOLT_NODE_SOCKET_LOST_KEYS_H */

@@ -69,27 +69,36 @@ question_is_needless(const struct errand *errand)
 {
   const struct lane *const lane = errand->lane;
   struct server *const server = lane->server;
-  return errand->request.op == SOCKET_SEND && lane->trip.relay == NULL &&
-         errand->question.asked_ms == 0 &&
-         uv_now(server->config.loop) < lane->program->unasked_until_ms &&
-         !lost_keys_has(&server->lost_keys, errand->instance,
-                        errand->request.key);
+  const struct term_slice key = errand->request.key;
+  if (errand->request.op != SOCKET_SEND || lane->trip.relay != NULL ||
+      errand->question.asked_ms != 0 ||
+      uv_now(server->config.loop) >= lane->program->unasked_until_ms) {
+    return false;
+  }
+  return !lost_keys_has(&server->lost_keys, errand->instance, key) ||
+         (errand->is_surplus &&
+          lost_keys_is_down(&server->lost_keys, errand->instance, key));
 }
 
-/* The key stays lost if it was denied for a call or as a surplus, since its
- * child may be down.  So it does if a node has not answered, which may be the
- * only one with the child's supervisor. */
+/* A call is also denied if the child is down.  A node that has not answered may
+ * be the only one with the child's supervisor. */
 static void
 remember_denial(const struct errand *errand)
 {
   const struct lane *const lane = errand->lane;
   struct server *const server = lane->server;
-  if (errand->request.op != SOCKET_SEND || lane->program == NULL) {
+  const struct term_slice key = errand->request.key;
+  if (errand->request.op != SOCKET_SEND || errand->is_owned) {
     return;
   }
   lane->program->unasked_until_ms = uv_now(server->config.loop) + UNASKED_MS;
-  if (!errand->is_surplus && errand->question.unanswered == 0) {
-    lost_keys_deny(&server->lost_keys, errand->instance, errand->request.key);
+  if (errand->question.unanswered > 0) {
+    return;
+  }
+  if (errand->is_surplus) {
+    lost_keys_deny_surplus(&server->lost_keys, errand->instance, key);
+  } else {
+    lost_keys_deny(&server->lost_keys, errand->instance, key);
   }
 }
 

@@ -301,11 +301,8 @@ unknown_keys_need_no_round_trips(#{nodes := [A | _] = Nodes, daemon := Daemon} =
     ok = call(A, gen_server, stop, [holt_ct_program:via(?R, Gone)]),
     holt_ct_daemon:await_answer(A, Daemon, {whereis, ?R, Gone}, undefined),
     Miss = fun(Key) -> expect(not_found, "no process", run(C, cast, ?R, Key, 0)) end,
-    Function = {holt_relay_target, expects, 3},
-    1 = call(A, erlang, trace_pattern, [Function, true, [call_count]]),
-    [Miss(Key) || N <- lists:seq(1, 300), Key <- [{offline, N}, Gone]],
-    {call_count, Questions} = call(A, erlang, trace_info, [Function, call_count]),
-    1 = call(A, erlang, trace_pattern, [Function, false, [call_count]]),
+    Keys = [Key || N <- lists:seq(1, 300), Key <- [{offline, N}, Gone]],
+    Questions = count_questions(A, fun() -> lists:foreach(Miss, Keys) end),
     ?assert(Questions < 100, Questions),
     ?OK = run(C, cast, ?R, resting, 1),
     bring_up(Nodes, resting),
@@ -574,6 +571,10 @@ backlogs_leave_room(#{nodes := [A | _] = Nodes} = World, C) ->
     [take_down(World, A, Key) || Key <- Keys],
     Counts = fill(C, ?R, Keys, not_found),
     ?assertEqual([16, 16, 16, 0, 0, 0, 0, 0], Counts),
+    Refuse = fun(Key) -> expect(not_found, "", run(C, cast, ?R, Key, 1)) end,
+    Rounds = lists:append(lists:duplicate(100, Keys)),
+    Questions = count_questions(A, fun() -> lists:foreach(Refuse, Rounds) end),
+    ?assert(Questions < 200, Questions),
     {ok, _, Call} = run(C, call_async, ?R, lists:last(Keys), 1),
     ?assertEqual({not_found, Call, none}, next(C)),
     ok = call(A, sys, suspend, [holt_relay]),
@@ -719,6 +720,15 @@ await_counts(Node, Keys, Counts) ->
 await_sent(C, Node) ->
     {ok, _, Id} = run(C, monitor, null, {nobody, Node}),
     {ok, {down, noproc, nobody}, Id} = run(C, next).
+
+%% Returns how often the daemon asks a node about a key during a function.
+count_questions(Node, Fun) ->
+    Function = {holt_relay_target, expects, 3},
+    1 = call(Node, erlang, trace_pattern, [Function, true, [call_count]]),
+    Fun(),
+    {call_count, Count} = call(Node, erlang, trace_info, [Function, call_count]),
+    1 = call(Node, erlang, trace_pattern, [Function, false, [call_count]]),
+    Count.
 
 callers(Nodes) ->
     [Pid || Node <- Nodes, Pid <- call(Node, holt_ct_program, callers, [])].
