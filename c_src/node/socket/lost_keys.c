@@ -63,6 +63,11 @@ note_rows(void *user, struct term_slice key, enum lost_state state)
     return;
   }
   const struct place place = place_of(feed->keys, feed->instance, key);
+  /* Each start that fails takes the key for a moment. */
+  if (state != LOST_SHARED && state_at(place) == LOST_DOWN &&
+      place.now_s < place.slot->kept_until_s) {
+    return;
+  }
   if (state != LOST_UNUSED || state_at(place) != LOST_UNUSED) {
     set_state(place, state);
   }

@@ -57,7 +57,8 @@ void lost_keys_unfollow(const struct lost_feed *feed);
 bool lost_keys_has(struct lost_keys *keys, const struct instance *instance,
                    struct term_slice key);
 
-/* Returns whether lost_keys_deny_surplus() is the latest news of a key. */
+/* Returns whether a key was denied as a surplus.  For a minute, a new holder
+ * does not end that. */
 bool lost_keys_is_down(struct lost_keys *keys, const struct instance *instance,
                        struct term_slice key);
 
