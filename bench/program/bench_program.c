@@ -7,7 +7,9 @@
  *                                        many bare round trips
  *     bench_program cast SOCKET COUNT KEYS   times COUNT casts to the keys 1 to
  *                                        KEYS in turn, and a call behind them
- *     bench_program call SOCKET COUNT KEYS   times calls to them */
+ *     bench_program call SOCKET COUNT KEYS   times calls to them
+ *     bench_program unknown SOCKET COUNT KEYS   times COUNT casts to the keys
+ *                                        above KEYS, which nobody has */
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -171,14 +173,34 @@ time_requests(const char *path, bool is_call, long count, long keys)
   free(times);
 }
 
+/* Prints the nanoseconds of all casts. */
+static void
+time_unknown(const char *path, long count, long keys, ei_x_buff *key)
+{
+  holt_client *const client = attach(path);
+  request(client, true, 1, key);
+  const long long first = now_ns();
+  for (long i = 1; i <= count; i++) {
+    key->index = 0;
+    (void)ei_x_encode_long(key, keys + i);
+    must(holt_cast(client, REGISTRY, key, key) == HOLT_CLIENT_NOT_FOUND,
+         "a cast to an unknown key did not give HOLT_CLIENT_NOT_FOUND");
+  }
+  printf("%lld\n", now_ns() - first);
+  holt_close(client);
+}
+
 int
 main(int argc, char **argv)
 {
   ei_x_buff key;
   const long count = argc >= 4 ? strtol(argv[3], NULL, 10) : 0;
   must(count > 0 && ei_x_new(&key) == 0,
-       "usage: bench_program serve|lookup|cast|call SOCKET COUNT [KEYS]");
-  if (argc == 5) {
+       "usage: bench_program serve|lookup|cast|call|unknown SOCKET COUNT "
+       "[KEYS]");
+  if (argc == 5 && strcmp(argv[1], "unknown") == 0) {
+    time_unknown(argv[2], count, strtol(argv[4], NULL, 10), &key);
+  } else if (argc == 5) {
     time_requests(argv[2], strcmp(argv[1], "call") == 0, count,
                   strtol(argv[4], NULL, 10));
   } else if (strcmp(argv[1], "serve") == 0) {

@@ -1,11 +1,10 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc A C program's casts and calls by registry key, against those through the daemon of 0.9.0.
-%% That one sends them straight to the process, so the release of the node does not matter.
+%% @doc A C program's casts and calls by registry key, against those through the daemon of the
+%% previous release.  Both daemons use a node of this one.
 -module(bench_program_requests).
 
 -export([rows/2]).
 
--define(RELEASE, "0.9.0").
 -define(KEYS, 1000).
 -define(TRIP_MS, 20).
 
@@ -20,7 +19,8 @@ rows(Setup, Rounds) ->
         {"a call of a C client by key", "call", [5000, 20]}
     ]),
     rows(Daemons, bench_relay_epmd:arguments(?TRIP_MS), Rounds, [
-        {"3,000 casts to a node 20 ms away", "cast", [3000, 20]}
+        {"3,000 casts to a node 20 ms away", "cast", [3000, 20]},
+        {"100 casts to unknown keys, 20 ms away", "unknown", [100, ?KEYS]}
     ]).
 
 %% A daemon is found beside the folder of the beams.
@@ -31,12 +31,16 @@ released(Setup) ->
             Previous;
         [] ->
             Root = bench_programs:root(Setup),
-            Directory = filename:join(Root, "_build/bench/daemon-" ?RELEASE),
+            Directory = filename:join(Root, "_build/bench/daemon-" ++ release()),
             Script = filename:join(Root, "bench/program/build-daemon"),
-            Output = os:cmd(["'", Script, "' " ?RELEASE " '", Directory, "' 2>&1; echo $?"]),
+            Output = os:cmd(["'", Script, "' ", release(), " '", Directory, "' 2>&1; echo $?"]),
             {"0", _} = {lists:last(string:lexemes(Output, "\n")), Output},
             Setup#{ebin := filename:join(Directory, "ebin")}
     end.
+
+-spec release() -> string().
+release() ->
+    os:getenv("PREVIOUS_RELEASE").
 
 -spec rows(#{atom() => bench_nodes:setup()}, [string()], pos_integer(), [workload()]) -> ok.
 rows(#{holtd := Setup} = Daemons, Arguments, Rounds, Workloads) ->
@@ -45,7 +49,7 @@ rows(#{holtd := Setup} = Daemons, Arguments, Rounds, Workloads) ->
     Measure = fun(Who) -> measure(Setup, map_get(Who, Daemons), Node, Workloads) end,
     All = bench_rows:rounds(Rounds, [holtd, released], Measure),
     ok = bench_nodes:stop(Node),
-    Beside = [{released, "holtd " ?RELEASE}],
+    Beside = [{released, "previous holtd"}],
     Row = fun({What, Mode, _}) ->
         Goals = #{released => goal(Mode)},
         bench_rows:row(What, time, holtd, Beside, Goals, bench_rows:part(What, All))
@@ -53,8 +57,8 @@ rows(#{holtd := Setup} = Daemons, Arguments, Rounds, Workloads) ->
     lists:foreach(Row, Workloads).
 
 -spec goal(Mode :: string()) -> float().
-goal("cast") -> 1.5;
-goal("call") -> 1.25.
+goal("call") -> 1.25;
+goal(_Casts) -> 1.5.
 
 %% The node dials the daemon, because only its own connections can be delayed.
 -spec measure(bench_nodes:setup(), bench_nodes:setup(), bench_nodes:bench_node(), [workload()]) ->
