@@ -443,7 +443,7 @@ member_loop(Reg, Node, Actor, Session, Peer, Got) ->
             member_loop(Reg, Node, Actor, Session, Peer, Got);
         {send_as, From, Body} when Peer =/= undefined ->
             {Pid, Theirs} = Peer,
-            Pid ! {holt_data, <<1, Theirs:64, From:64>>, Body},
+            Pid ! {holt_data, <<4, Theirs:64, From:64>>, Body},
             member_loop(Reg, Node, Actor, Session, Peer, Got)
     end.
 
@@ -452,7 +452,7 @@ hello(Reg, Actor, Session, Known) ->
     Node = atom_to_binary(node()),
     <<_, Pid/binary>> = term_to_binary(self()),
     Creation = binary:decode_unsigned(binary:part(Pid, byte_size(Pid), -4)),
-    <<$H, 1, 1, (byte_size(Name)), Name/binary, (byte_size(Node)), Node/binary, Actor:64,
+    <<$H, 4, 4, (byte_size(Name)), Name/binary, (byte_size(Node)), Node/binary, Actor:64,
         Creation:32, Session:64, Known:64, 1:64, (varint(os:system_time(millisecond)))/binary, 0,
         0:64, 0, 0>>.
 
