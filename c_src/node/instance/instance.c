@@ -143,6 +143,9 @@ replica_make(struct instance *instance, uint64_t policy)
   if ((policy & 0xffu) == HOLT_POLICY_UNIQUE_KEEP_NEWEST) {
     holt_replica_await_settled(replica, ADMISSION_MS);
   }
+  if (instance->mirror.one != NULL && policy_is_unique(policy)) {
+    holt_replica_mirror(replica, &instance->mirror);
+  }
   /* The weight must be 0 before a peer can assign children to this member. */
   if ((policy == HOLT_POLICY_CHILDREN &&
        holt_children_weigh(replica, &time, 0) != 0) ||

@@ -107,6 +107,11 @@ void instance_subscribe(struct instance *instance,
                         enum instance_subscriber subscriber,
                         holt_change_fn notify, void *user);
 
+/* As holt_replica_mirror(), on the current replica, which must be empty, and on
+ * those that replace it.  Only a unique registry uses it.  NULL ends that. */
+void instance_mirror(struct instance *instance,
+                     const struct holt_mirror *mirror);
+
 /* To look inside.  Tours may be started on it, and have to be stopped before
  * instance_stop(). */
 struct holt_replica *instance_replica(const struct instance *instance);

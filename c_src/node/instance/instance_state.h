@@ -54,6 +54,7 @@ struct instance {
     holt_change_fn notify;
     void *user;
   } subscribers[INSTANCE_SUBSCRIBERS];
+  struct holt_mirror mirror; /* Zeroed without one. */
   struct inbox inbox;
   struct roll roll;
   struct awaited awaited;

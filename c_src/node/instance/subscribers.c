@@ -26,3 +26,13 @@ instance_subscribe(struct instance *instance,
   }
   holt_replica_watch(instance->replica, has_any ? notify_all : NULL, instance);
 }
+
+void
+instance_mirror(struct instance *instance, const struct holt_mirror *mirror)
+{
+  instance->mirror =
+    mirror != NULL ? *mirror : (struct holt_mirror){ .one = NULL };
+  if (instance_is_unique(instance)) {
+    holt_replica_mirror(instance->replica, mirror);
+  }
+}

@@ -9,15 +9,15 @@
  *
  * Neither waits for a target that is not running, or for a frozen node.
  *
- * That wait is a round trip.  So a message by pid goes through the relay instead
- * if all the earlier ones are there; holt_relay.erl keeps it in its place among
- * all trips.  What the program does next then has to follow that message too,
- * also a reply to another process. */
+ * That wait is a round trip.  So a message by pid goes through the relay if all
+ * the earlier ones are there; holt_relay.erl keeps it in its place among all
+ * trips.  What the program does next then has to follow that message too, also
+ * a reply to another process. */
 #include <string.h>
 
 #include "socket/lane.h"
 
-/* Returns whether the relay has yet to take the trip's errand of this number. */
+/* Returns whether the relay has yet to take the errand of this number. */
 static bool
 is_untaken(const struct lane *lane, uint64_t number)
 {
@@ -28,8 +28,8 @@ is_untaken(const struct lane *lane, uint64_t number)
 static bool
 has_message_by_pid(const struct lane *lane, const struct dist_peer *peer)
 {
-  return is_untaken(lane, lane->trip.last_by_pid) &&
-         lane->trip.relay->peer == peer;
+  return lane->trip.relay != NULL && lane->trip.relay->peer == peer &&
+         is_untaken(lane, lane->trip.last_by_pid);
 }
 
 /* Returns the lane's oldest errand if it is on its way to a running process. */

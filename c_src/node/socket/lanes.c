@@ -552,8 +552,8 @@ is_hopeless(const struct program *program, const struct request *request,
 }
 
 static bool
-admit(struct program *program, const struct request *request,
-      const struct lane *lane, const struct target *target)
+admit(struct program *program, const struct request *request, struct lane *lane,
+      const struct target *target)
 {
   if (is_hopeless(program, request, lane, target)) {
     program_refuse(program, request->id, SOCKET_NOT_FOUND,
@@ -568,6 +568,10 @@ admit(struct program *program, const struct request *request,
   const bool is_full = is_lane_full(lane, request);
   if (!is_full && has_room(program, lane, target)) {
     return true;
+  }
+  /* Its errands may wait for another way that is no longer needed. */
+  if (lane != NULL) {
+    lane_stall(lane);
   }
   if (request->id == 0) {
     program_drop(program, "it is flooding a destination that is not reading");

@@ -120,15 +120,13 @@ lost_keys_follow(struct lost_feed *feed)
                                       .shown = ignore_member,
                                       .soon = ignore_key,
                                       .user = feed };
-  if (instance_is_unique(feed->instance)) {
-    holt_replica_mirror(instance_replica(feed->instance), &mirror);
-  }
+  instance_mirror(feed->instance, &mirror);
 }
 
 void
 lost_keys_unfollow(const struct lost_feed *feed)
 {
-  holt_replica_mirror(instance_replica(feed->instance), NULL);
+  instance_mirror(feed->instance, NULL);
 }
 
 /*--------------------------------------------------------------------

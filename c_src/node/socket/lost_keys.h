@@ -48,8 +48,8 @@ struct lost_feed {
   struct instance *instance;
 };
 
-/* Follows the instance's current replica, which must be empty.  The feed has to
- * stay until lost_keys_unfollow(). */
+/* Follows an instance, which must be empty.  The feed has to stay until
+ * lost_keys_unfollow(). */
 void lost_keys_follow(struct lost_feed *feed);
 void lost_keys_unfollow(const struct lost_feed *feed);
 

@@ -200,11 +200,6 @@ void
 server_replica_changed(struct server *server, struct instance *instance)
 {
   topics_rebind(&server->topics, instance);
-  for (size_t i = 0; i < server->config.instances_count; i++) {
-    if (server->feeds[i].instance == instance) {
-      lost_keys_follow(&server->feeds[i]);
-    }
-  }
 }
 
 /*--------------------------------------------------------------------

@@ -156,8 +156,11 @@ fill_singletons(Config) ->
 %% The casts are still waiting at the end, so the nodes are killed.
 on_own_nodes(Fun, Config) ->
     Own = holt_ct_daemon:init_group(shared, Config),
-    Fun(Own),
-    lists:foreach(fun holt_test:kill/1, holt_ct_cluster:nodes_of(Own)).
+    try
+        Fun(Own)
+    after
+        lists:foreach(fun holt_test:kill/1, holt_ct_cluster:nodes_of(Own))
+    end.
 
 with_program(Flag, Flags, Instance, Start, Config, Fun) ->
     Nodes = holt_ct_cluster:nodes_of(Config),
