@@ -4,7 +4,15 @@
  *
  * Such a key has no node of its own.  So all relays are asked, and a frozen one
  * delays nothing.  The first that expects a process gets the request.  If all
- * are frozen, the daemon's replica of a plain registry decides. */
+ * are frozen, the daemon's replica of a plain registry decides.
+ *
+ * A program that casts to many unknown keys of a plain registry cannot afford a
+ * round trip for each.  So for a second after a denial, it is refused any key
+ * that has not lost a holder (lost_keys.h) without a question.  The replica may
+ * lag behind a start, so the reply to a call ends that second.
+ *
+ * When room is short, the question has the form `surplus'.  The relays then
+ * also deny a child that is down, as opposed to one that is moving. */
 #include "socket/lane.h"
 
 /* A node without the child's supervisor does not know the key, so the first
@@ -13,6 +21,9 @@
 
 /* A question is asked again after this time without a useful answer. */
 #define REPEAT_MS 1000u
+
+/* One round trip in this time hardly slows a program down. */
+#define UNASKED_MS 1000u
 
 static struct catalog_key
 question_key(uint64_t number)
@@ -42,7 +53,7 @@ ask_relay(void *user, struct relay *relay, struct term_slice instance)
   term_put_atom(&message, "expects");
   dist_pid_encode(&message, server->config.dist, SERVER_PUBLISHER, 0);
   term_put_uint(&message, errand->question.entry.key.number);
-  term_put_atom(&message, errand_form(errand));
+  term_put_atom(&message, errand->is_surplus ? "surplus" : errand_form(errand));
   term_put_atom_bytes(&message, instance.bytes, instance.size);
   term_put_slice(&message, errand->request.key);
   if (relays_post(server, relay, &message)) {
@@ -51,6 +62,44 @@ ask_relay(void *user, struct relay *relay, struct term_slice instance)
       uv_now(server->config.loop) >= relay->asked_ms + FROZEN_MS ? 1 : 0;
   }
   term_writer_deinit(&message);
+}
+
+bool
+question_is_needless(const struct errand *errand)
+{
+  const struct lane *const lane = errand->lane;
+  struct server *const server = lane->server;
+  const struct term_slice key = errand->request.key;
+  if (errand->request.op != SOCKET_SEND || lane->trip.relay != NULL ||
+      errand->question.asked_ms != 0 ||
+      uv_now(server->config.loop) >= lane->program->unasked_until_ms) {
+    return false;
+  }
+  return !lost_keys_has(&server->lost_keys, errand->instance, key) ||
+         (errand->is_surplus &&
+          lost_keys_is_down(&server->lost_keys, errand->instance, key));
+}
+
+/* A call is also denied if the child is down.  A node that has not answered may
+ * be the only one with the child's supervisor. */
+static void
+remember_denial(const struct errand *errand)
+{
+  const struct lane *const lane = errand->lane;
+  struct server *const server = lane->server;
+  const struct term_slice key = errand->request.key;
+  if (errand->request.op != SOCKET_SEND || errand->is_owned) {
+    return;
+  }
+  lane->program->unasked_until_ms = uv_now(server->config.loop) + UNASKED_MS;
+  if (errand->question.unanswered > 0) {
+    return;
+  }
+  if (errand->is_surplus) {
+    lost_keys_deny_surplus(&server->lost_keys, errand->instance, key);
+  } else {
+    lost_keys_deny(&server->lost_keys, errand->instance, key);
+  }
 }
 
 enum verdict
@@ -63,7 +112,8 @@ question_verdict(struct errand *errand)
     return VERDICT_EXPECTED;
   }
   if (list_is_empty(&question->entry.link)) {
-    *question = (struct question){ .due_ms = now_ms + REPEAT_MS };
+    *question =
+      (struct question){ .asked_ms = now_ms, .due_ms = now_ms + REPEAT_MS };
     catalog_add(&server->catalog, &question->entry,
                 question_key(++server->last_question));
     relays_each(server, errand->instance, ask_relay, errand);
@@ -78,10 +128,34 @@ question_verdict(struct errand *errand)
     return VERDICT_OPEN;
   }
   list_remove(&question->entry.link);
+  if (question->verdict == VERDICT_NOT_FOUND) {
+    remember_denial(errand);
+  }
   if (question->verdict > VERDICT_NOT_READY) {
     return question->verdict;
   }
   return VERDICT_NOT_READY;
+}
+
+/* A denial holds until the errand is taken, and so through the starts that fail
+ * in between.  Any other answer may change, since a move can end in a crash. */
+bool
+question_finds_down(const struct lane *lane)
+{
+  struct errand *const first = trip_overdue(lane);
+  if (first == NULL || first->instance == NULL || !first->is_owned) {
+    return false;
+  }
+  if (!first->is_stranded) {
+    struct question *const question = &first->question;
+    if (question->verdict == VERDICT_EXPECTED &&
+        uv_now(lane->server->config.loop) - question->asked_ms >= OVERDUE_MS) {
+      question->verdict = VERDICT_OPEN;
+    }
+    first->is_surplus = true;
+    first->is_stranded = question_verdict(first) == VERDICT_NOT_FOUND;
+  }
+  return first->is_stranded;
 }
 
 static enum verdict
@@ -107,6 +181,11 @@ questions_take_answer(struct server *server, const struct dist_message *message)
       !term_read_uint(&reader, &number)) {
     return false;
   }
+  if (number == 0) {
+    relays_note_pids(server, message->peer,
+                     read_verdict(&reader) == VERDICT_EXPECTED);
+    return true;
+  }
   relays_note_heard(server, message->peer);
   struct catalog_entry *const entry =
     catalog_find(&server->catalog, question_key(number));
@@ -122,6 +201,10 @@ questions_take_answer(struct server *server, const struct dist_message *message)
   if (verdict == VERDICT_EXPECTED) {
     question->verdict = verdict;
     question->answerer = message->peer;
+    if (!names_have_supervisor(server, errand->instance)) {
+      lost_keys_confirm(&server->lost_keys, errand->instance,
+                        errand->request.key);
+    }
     list_remove(&entry->link);
   } else if (verdict > VERDICT_NOT_READY && question->verdict == VERDICT_OPEN) {
     question->verdict = verdict;

@@ -37,8 +37,7 @@ greet(struct program *program, const struct request *request)
                  term_writer_slice(&program->pid));
 }
 
-/* A cancel of the number 0 asks for the revision, because it is harmless to a
- * daemon of revision 1, which answers []. */
+/* A cancel of the number 0 asks for the revision. */
 static void
 cancel(struct program *program, const struct request *request)
 {
@@ -347,6 +346,12 @@ init(struct server *server, const struct server_config *config)
   list_init(&server->orphans);
   list_init(&server->stalled);
   catalog_init(&server->catalog);
+  server->lost_keys.loop = config->loop;
+  for (size_t i = 0; i < config->instances_count; i++) {
+    server->feeds[i] =
+      (struct lost_feed){ &server->lost_keys, config->instances[i] };
+    lost_keys_follow(&server->feeds[i]);
+  }
   list_init(&server->pending);
   list_init(&server->listings);
   topics_init(&server->topics, config->loop, config->turn, &server->mem,
@@ -376,7 +381,8 @@ init(struct server *server, const struct server_config *config)
 bool
 server_start(struct server **out, const struct server_config *config)
 {
-  struct server *const server = calloc(1, sizeof *server);
+  struct server *const server = calloc(
+    1, sizeof *server + config->instances_count * sizeof(struct lost_feed));
   const char *wrong = strerror(ENOMEM);
   *out = server;
   if (server != NULL) {
@@ -423,6 +429,9 @@ server_stop(struct server *server)
       watchers_release(list_thing(link, struct program, link));
     }
     topics_close(&server->topics);
+    for (size_t i = 0; i < server->config.instances_count; i++) {
+      lost_keys_unfollow(&server->feeds[i]);
+    }
     read_forget(server, NULL);
     pending_forget(server, NULL);
     relay_forget(server, NULL);

@@ -52,6 +52,18 @@ trip_hurry(struct lane *lane)
   }
 }
 
+struct errand *
+trip_overdue(const struct lane *lane)
+{
+  if (list_is_empty(&lane->sent)) {
+    return NULL;
+  }
+  struct errand *const first = errand_at(lane->sent.next);
+  return uv_now(lane->server->config.loop) - first->came_ms >= OVERDUE_MS
+           ? first
+           : NULL;
+}
+
 static uint64_t
 time_left(const struct errand *errand)
 {
@@ -115,6 +127,12 @@ post_errand(struct errand *errand, struct relay *relay, uint64_t trip,
     begin(lane, relay, trip);
   }
   errand->number = ++lane->trip.last;
+  if (errand->request.op != SOCKET_SEND) {
+    lane->trip.last_call = errand->number;
+  } else if (errand->instance == NULL) {
+    lane->trip.last_by_pid = errand->number;
+    relay->by_pid_ms = uv_now(lane->server->config.loop);
+  }
   lane->trip.is_hurried = false;
   list_remove(&errand->entry.link);
   list_remove(&errand->question.entry.link);

@@ -15,7 +15,9 @@
 -define(MIB, (1 bsl 20)).
 -define(WAIT_MS, 50000).
 
-all() -> [in_a_cluster | holt_ct:extended([at_the_limits, beside_a_silent_node, in_an_outage])].
+all() ->
+    Extended = [at_the_limits, beside_a_silent_node, after_a_crash, in_an_outage],
+    [in_a_cluster | holt_ct:extended(Extended)].
 
 init_per_suite(Config) -> holt_ct_daemon:init_suite(holt_ct_daemon:init_case(?R, Config)).
 end_per_suite(_Config) -> ok.
@@ -30,11 +32,16 @@ in_a_cluster(Config) ->
         fun no_way_overtakes_a_cast/2,
         fun a_local_name_and_a_group_follow_a_cast/2,
         fun a_pid_follows_a_cast_to_another_process/2,
+        fun keys_and_pids_need_no_round_trips/2,
+        fun a_reply_follows_a_message_by_pid/2,
+        fun unknown_keys_need_no_round_trips/2,
         fun a_reply_follows_a_cast/2,
         fun an_exit_follows_the_casts/2,
         fun a_start_gets_its_reply/2,
         fun only_a_blocking_call_fails_in_backoff/2,
         fun a_blocking_call_waits_for_one_start/2,
+        fun a_full_lane_refuses_for_a_child_that_is_down/2,
+        fun a_full_lane_waits_for_a_slow_move/2,
         fun a_cast_reaches_a_child_that_waits_to_reply/2,
         fun the_guide_has_an_event_loop/2,
         fun a_frozen_node_delays_no_other/2,
@@ -48,7 +55,8 @@ in_a_cluster(Config) ->
 at_the_limits(Config) ->
     play(Config, [
         fun open_calls_have_a_bound/2,
-        fun waiting_casts_have_a_bound/2,
+        fun a_restart_that_hangs_counts_as_down/2,
+        fun a_named_process_can_be_down/2,
         fun backlogs_leave_room/2,
         fun a_frozen_node_leaves_room/2,
         fun unread_replies_have_a_bound/2
@@ -56,6 +64,9 @@ at_the_limits(Config) ->
 
 beside_a_silent_node(Config) ->
     play(Config, [fun a_silent_node_ends_async_calls/2]).
+
+after_a_crash(Config) ->
+    play(Config, [fun the_keys_of_a_lost_node_stay_known/2]).
 
 in_an_outage(Config) ->
     play(Config, [fun casts_outlast_a_disconnection/2, fun casts_outlast_a_silence/2]).
@@ -216,6 +227,96 @@ a_pid_follows_a_cast_to_another_process(#{nodes := [A | _]} = World, C) ->
     Place = maps:from_list([{N, I} || {I, N} <- lists:enumerate(log(A, writer))]),
     ?assertEqual([], [N || N <- Numbers, map_get(N, Place) < map_get(-N, Place)]).
 
+%% The daemon passes all messages on before the relay has reported on any.  A trace of the trips
+%% shows the order in which they reach three processes.
+keys_and_pids_need_no_round_trips(#{nodes := [A | _]} = World, C) ->
+    [Left, Right, Other] = Pids = [start(World, A, Key) || Key <- [left, right, by_pid]],
+    Ways = [
+        {1, {cast, ?R, left}},
+        {2, {send, null, Left}},
+        {3, {cast, ?R, right}},
+        {4, {send, null, Other}},
+        %% Casts to different keys have no order.
+        {5, {cast, ?R, left}},
+        {5, {cast, ?R, right}},
+        {6, {send, null, Other}}
+    ],
+    Sends = [{Round + Step, Way} || Round <- lists:seq(0, 290, 10), {Step, Way} <- Ways],
+    Tracer = call(A, erlang, spawn, [?MODULE, await_arrivals, []]),
+    Flags = [send, set_on_spawn, strict_monotonic_timestamp, {tracer, Tracer}],
+    ok = call(A, sys, suspend, [holt_relay]),
+    Relay = call(A, erlang, whereis, [holt_relay]),
+    1 = call(A, erlang, trace, [Relay, true, Flags]),
+    [?OK = run(C, F, Instance, To, N) || {N, {F, Instance, To}} <- Sends],
+    await_sent(C, A),
+    {messages, Queued} = call(A, erlang, process_info, [Relay, messages]),
+    ?assertEqual(length(Sends), length([N || {trip, _, _, {N, _, _}} <- Queued])),
+    ok = call(A, sys, resume, [holt_relay]),
+    [?OK = run(C, call, null, Pid, log) || Pid <- [Left, Right, Other]],
+    ?assertEqual([N || {N, _} <- Sends], call(A, ?MODULE, arrivals, [Tracer, Pids])),
+    1 = call(A, erlang, trace, [Relay, false, [all]]).
+
+await_arrivals() ->
+    receive
+        {arrivals, From} -> From ! {arrivals, element(2, process_info(self(), messages))}
+    end.
+
+arrivals(Tracer, Pids) ->
+    Ref = erlang:trace_delivered(all),
+    receive
+        {trace_delivered, all, Ref} -> Tracer ! {arrivals, self()}
+    end,
+    receive
+        {arrivals, Events} ->
+            Sent = [{At, M} || {trace_ts, _, send, M, To, At} <- Events, lists:member(To, Pids)],
+            [N || {_, M} <- lists:sort(Sent), N <- [M || is_integer(M)] ++ cast_of(M)]
+    end.
+
+cast_of({'$gen_cast', Request}) -> [Request];
+cast_of(_Message) -> [].
+
+%% The caller stays in its call while the relay has the message to another process.
+a_reply_follows_a_message_by_pid(#{nodes := [A | _]} = World, C) ->
+    [_, Told, _] = [start(World, A, Key) || Key <- [before, told, caller]],
+    {ok, Caller, _} = run(C, whereis, ?R, caller),
+    {ok, _, Call} = run(C, call_async, null, Caller, call_back),
+    {call, ping, _} = next(C),
+    ok = call(A, sys, suspend, [holt_relay]),
+    Began = holt_deadline:now_ms(),
+    ?OK = run(C, cast, ?R, before, 1),
+    ?OK = run(C, send, null, Told, 2),
+    ?OK = run(C, reply, null, null, pong),
+    await_sent(C, A),
+    {current_function, {Module, _, _}} = call(A, erlang, process_info, [Caller, current_function]),
+    %% After half a second, the daemon takes the node for frozen.
+    ?assert(Module =:= gen orelse holt_deadline:now_ms() - Began >= 490, Module),
+    ok = call(A, sys, resume, [holt_relay]),
+    ?assertEqual({reply, Call, pong}, next(C)),
+    ?assertMatch({ok, [2], _}, run(C, call, null, Told, log)).
+
+%% The daemon asks once a second, after a call, and about each key that has lost its holder.
+unknown_keys_need_no_round_trips(#{nodes := [A | _] = Nodes, daemon := Daemon} = World, C) ->
+    take_down(World, A, resting),
+    [Gone] = start_plain(World, A, gone, 1),
+    ok = call(A, gen_server, stop, [holt_ct_program:via(?R, Gone)]),
+    holt_ct_daemon:await_answer(A, Daemon, {whereis, ?R, Gone}, undefined),
+    Miss = fun(Key) -> expect(not_found, "no process", run(C, cast, ?R, Key, 0)) end,
+    Keys = [Key || N <- lists:seq(1, 300), Key <- [{offline, N}, Gone]],
+    Questions = count_questions(A, fun() -> lists:foreach(Miss, Keys) end),
+    ?assert(Questions < 100, Questions),
+    ?OK = run(C, cast, ?R, resting, 1),
+    bring_up(Nodes, resting),
+    holt_ct:await_equal([1], fun() -> log(A, resting) end),
+
+    %% The daemon has yet to hear of the name when the call has started its process.
+    Miss(newcomer),
+    Start = [holt_ct_program:via(?R, newcomer), holt_ct_session, {newcomer, 0}, []],
+    ok = call(A, sys, suspend, ['holt.sessions']),
+    {ok, {ok, _}, _} = run(C, call, null, {rex, A}, {call, gen_server, start, Start, user}),
+    ?OK = run(C, cast, ?R, newcomer, 1),
+    ok = call(A, sys, resume, ['holt.sessions']),
+    holt_ct:await_equal([1], fun() -> log(A, newcomer) end).
+
 a_reply_follows_a_cast(#{nodes := [A | _]} = World, C) ->
     Pid = start(World, A, asker),
     {ok, _, Call} = run(C, call_async, ?R, asker, call_back),
@@ -296,6 +397,38 @@ a_blocking_call_waits_for_one_start(#{nodes := [A | _] = Nodes} = World, C) ->
     ?OK = run(C, cast, ?R, slow_start, 1),
     expect(not_found, "no process", Call(1, true)),
     ?assertMatch({ok, [1], _}, Call(1, false)).
+
+%% The library would repeat a cast after `busy'.  A request by pid waits in front of the casts, and
+%% a start that is under way changes nothing.
+a_full_lane_refuses_for_a_child_that_is_down(#{nodes := [A | _] = Nodes} = World, C) ->
+    _ = start(World, A, healthy),
+    Old = start(World, A, full),
+    ok = call(A, sys, suspend, [holt_relay]),
+    ?OK = run(C, cast, ?R, full, 0),
+    {ok, _, Call} = run(C, call_async, null, Old, 0, ?WAIT_MS),
+    take_down(World, A, full, Old),
+    ok = call(A, sys, resume, [holt_relay]),
+    ?assertEqual([16], fill(C, ?R, [full], not_found)),
+    holt_ct_session:fail_starts(Nodes, full, ask),
+    holt_ct:wait_until(fun() -> element(1, run(C, whereis, ?R, full)) =:= ok end),
+    [expect(not_found, "is down", run(C, F, ?R, full, 1)) || F <- [cast, send, call]],
+    ?assertMatch({ok, 1, _}, run(C, call, ?R, healthy, 1)),
+    bring_up(Nodes, full),
+    ?assertEqual({exited, Call, noproc}, next(C)),
+    holt_ct:await_equal(17, fun() -> length(log(A, full)) end),
+    ?OK = run(C, cast, ?R, full, 1).
+
+a_full_lane_waits_for_a_slow_move(#{nodes := [A, B] = Nodes} = World, C) ->
+    Old = start(World, A, heavy),
+    holt_ct_session:fail_starts(Nodes, heavy, ask),
+    _ = call(A, erlang, spawn, [holt_supervisor, move, [workers, heavy, B]]),
+    holt_ct:await(A, fun() -> not is_process_alive(Old) end),
+    ?assertMatch({ok, _, 16}, run(C, many_casts, ?R, heavy, <<0:?MIB/unit:8>>, 16)),
+    ?OK = run(C, set_timeout, null, null, null, 1000),
+    {Code, _, _} = run(C, cast, ?R, heavy, 1),
+    ?assert(Code =:= busy orelse Code =:= timeout, Code),
+    bring_up(Nodes, heavy),
+    holt_ct:await(A, fun() -> length(holt:call(holt_ct_program:via(?R, heavy), log)) >= 16 end).
 
 a_cast_reaches_a_child_that_waits_to_reply(#{nodes := [A, B]} = World, C) ->
     Pid = start(World, A, player),
@@ -410,26 +543,45 @@ open_calls_have_a_bound(#{nodes := [A | _]} = World, C) ->
     ?assertMatch({ok, 16384, _}, run(C, many_calls, ?R, busy, 1, 16384)),
     ?OK = run(C, skip, null, null, null, 16384).
 
-%% A full lane leaves room for other targets.
-waiting_casts_have_a_bound(#{nodes := [A | _] = Nodes} = World, C) ->
-    _ = start(World, A, healthy),
-    take_down(World, A, full),
-    ?OK = run(C, set_timeout, null, null, null, 1000),
-    {Code, _, Count} = run(C, many_casts, ?R, full, <<0:?MIB/unit:8>>, 100),
-    ?assertMatch({_, 16} when Code =:= busy; Code =:= timeout, {Code, Count}),
-    ?assertMatch({ok, 1, _}, run(C, call, ?R, healthy, 1)),
-    bring_up(Nodes, full),
-    holt_ct:await(A, fun() -> length(holt:call(holt_ct_program:via(?R, full), log)) =:= 16 end).
+a_restart_that_hangs_counts_as_down(#{nodes := [A | _] = Nodes} = World, C) ->
+    Pid = start(World, A, hung),
+    holt_ct_session:fail_starts(Nodes, hung, ask),
+    true = call(A, erlang, exit, [Pid, kill]),
+    ?assertEqual([16], fill(C, ?R, [hung], not_found)),
+    bring_up(Nodes, hung),
+    await_counts(A, [hung], [16]).
 
-%% These lanes would hold more than the program may.
+%% A blocking call still waits for the restart.
+a_named_process_can_be_down(#{nodes := [A | _] = Nodes, daemon := Daemon}, C) ->
+    Start = {gen_server, start_link, [holt_ct_session, {ill, 0}, []]},
+    {ok, Pid} = call(A, holt_names, register, [named, ill, Start, #{restart => permanent}]),
+    holt_ct_daemon:await_answer(A, Daemon, {whereis, named, ill}, Pid),
+    holt_ct_session:fail_starts(Nodes, ill, true),
+    true = call(node(Pid), erlang, exit, [Pid, kill]),
+    ?assertEqual([16], fill(C, named, [ill], not_found)),
+    post(C, call, named, ill, log, ?WAIT_MS),
+    bring_up(Nodes, ill),
+    {ok, Log, _} = result(C),
+    ?assertEqual(16, length(Log)).
+
+%% These lanes would hold more than the program may.  They leave a running child a lane of its own.
 backlogs_leave_room(#{nodes := [A | _] = Nodes} = World, C) ->
     _ = start(World, A, spared),
-    Keys = [{down, N} || N <- lists:seq(1, 5)],
+    Keys = [{down, N} || N <- lists:seq(1, 8)],
     [take_down(World, A, Key) || Key <- Keys],
-    Counts = fill(C, Keys),
-    ?assertMatch({ok, 1, _}, run(C, call, ?R, spared, 1)),
+    Counts = fill(C, ?R, Keys, not_found),
+    ?assertEqual([16, 16, 16, 0, 0, 0, 0, 0], Counts),
+    Refuse = fun(Key) -> expect(not_found, "", run(C, cast, ?R, Key, 1)) end,
+    Rounds = lists:append(lists:duplicate(100, Keys)),
+    Questions = count_questions(A, fun() -> lists:foreach(Refuse, Rounds) end),
+    ?assert(Questions < 200, Questions),
+    {ok, _, Call} = run(C, call_async, ?R, lists:last(Keys), 1),
+    ?assertEqual({not_found, Call, none}, next(C)),
+    ok = call(A, sys, suspend, [holt_relay]),
+    ?assertMatch({ok, _, 15}, run(C, many_casts, ?R, spared, <<0:?MIB/unit:8>>, 15)),
+    ok = call(A, sys, resume, [holt_relay]),
     [bring_up(Nodes, Key) || Key <- Keys],
-    await_counts(A, Keys, Counts).
+    await_counts(A, [spared | Keys], [15 | Counts]).
 
 a_frozen_node_leaves_room(#{nodes := [A, B]} = World, C) ->
     _ = start(World, A, awake),
@@ -504,12 +656,27 @@ a_silent_node_ends_async_calls(#{nodes := [A, B] = Nodes} = World, C) ->
     ?assertEqual({reply, Again, 2}, next(C)),
     ok = holt_test:kill(B).
 
+%% The daemon sees no removal of the key, and the child's failover does not succeed.
+the_keys_of_a_lost_node_stay_known(#{nodes := [A, B] = Nodes, daemon := Daemon} = World, C) ->
+    _ = start(World, B, orphan),
+    [Plain] = start_plain(World, B, mortal, 1),
+    [_, _, Third] = holt_ct_session:add_node(World, Nodes, #{}),
+    holt_ct_session:fail_starts([A, Third], orphan, true),
+    ok = holt_test:kill(B),
+    holt_ct_daemon:await_answer(A, Daemon, {whereis, ?R, Plain}, undefined),
+    [expect(not_found, "no process", run(C, cast, ?R, Key, 0)) || Key <- [nobody, Plain]],
+    ?OK = run(C, cast, ?R, orphan, 1),
+    bring_up([A, Third], orphan),
+    holt_ct:await_equal([1], fun() -> log(A, orphan) end).
+
 %%--------------------------------------------------------------------
 %% Helpers
 
 %% Leaves a child in backoff until it is brought up.
-take_down(#{nodes := Nodes, daemon := Daemon} = World, Node, Key) ->
-    Pid = start(World, Node, Key),
+take_down(World, Node, Key) ->
+    take_down(World, Node, Key, start(World, Node, Key)).
+
+take_down(#{nodes := Nodes, daemon := Daemon}, Node, Key, Pid) ->
     holt_ct_session:fail_starts(Nodes, Key, true),
     true = call(Node, erlang, exit, [Pid, kill]),
     Child = fun() -> lists:keyfind(Key, 1, holt_supervisor:which_children(workers)) end,
@@ -533,6 +700,15 @@ fill(C, Keys) ->
     ?OK = run(C, set_timeout, null, null, null, 5000),
     Counts.
 
+%% Does the same with the usual timeout, and expects this refusal.
+fill(C, Instance, Keys, Code) ->
+    Fill = fun(Key) ->
+        {Refusal, _, Count} = run(C, many_casts, Instance, Key, <<0:?MIB/unit:8>>, 100),
+        ?assertEqual(Code, Refusal, {Key, Count}),
+        Count
+    end,
+    lists:map(Fill, Keys).
+
 %% A cast that has timed out may arrive too.
 await_counts(Node, Keys, Counts) ->
     [
@@ -544,6 +720,15 @@ await_counts(Node, Keys, Counts) ->
 await_sent(C, Node) ->
     {ok, _, Id} = run(C, monitor, null, {nobody, Node}),
     {ok, {down, noproc, nobody}, Id} = run(C, next).
+
+%% Returns how often the daemon asks a node about a key during a function.
+count_questions(Node, Fun) ->
+    Function = {holt_relay_target, expects, 3},
+    1 = call(Node, erlang, trace_pattern, [Function, true, [call_count]]),
+    Fun(),
+    {call_count, Count} = call(Node, erlang, trace_info, [Function, call_count]),
+    1 = call(Node, erlang, trace_pattern, [Function, false, [call_count]]),
+    Count.
 
 callers(Nodes) ->
     [Pid || Node <- Nodes, Pid <- call(Node, holt_ct_program, callers, [])].
