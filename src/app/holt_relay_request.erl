@@ -17,7 +17,13 @@
         {IsKnown :: boolean(), holt_remote:timeout_ms()}}
     | {entity, Tag :: term(), Type :: atom(), Id :: term(), holt_relay_entity:operation(),
         holt_relay_entity:options()}.
--type sent() :: {sent, holt_target:target()} | delivered | dropped | not_ready.
+%% `kept': it has been lent to a process whose start has then succeeded ({@link holt_loan}).
+-type sent() ::
+    {sent, holt_target:target()}
+    | {kept, Borrower :: pid(), holt_target:target()}
+    | delivered
+    | dropped
+    | not_ready.
 
 %%--------------------------------------------------------------------
 %% Messages
@@ -108,6 +114,8 @@ by_name(Instance, Key) ->
 -spec deliver(holt_target:target(), Message :: term(), pid(), holt_remote:timeout_ms()) -> sent().
 deliver({Kind, Address} = Target, Message, Program, Ms) ->
     case holt_call:offer(Target, Kind:cast_request([Message], none), Ms, Program) of
+        {ok, {kept, Borrower}} ->
+            {kept, Borrower, Target};
         {ok, _Count} ->
             {sent, Target};
         {exit, Why} when Why =/= noproc ->

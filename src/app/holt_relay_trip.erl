@@ -42,6 +42,8 @@
     queue = queue:new() :: queue:queue(item() | hurry),
     %% The process that holds up the queue, and the number of its request.
     worker = none :: {pid(), pos_integer()} | none,
+    %% The `init' to which the worker has lent its message, and the last request that has followed.
+    loan = none :: {open | stopped, Borrower :: pid(), Last :: pos_integer()} | none,
     calls = #{} :: #{Tag :: term() => queued | {pid(), item()}},
     taken = 0 :: non_neg_integer(),
     delivered = 0 :: non_neg_integer(),
@@ -97,7 +99,7 @@ is_over(_Trip) ->
 -spec handle(Message :: term(), #trip{}) -> #trip{}.
 handle({Number, Program, Request}, #trip{refused = 0} = Trip) when is_integer(Number) ->
     Item = {Number, Program, Request, holt_deadline:now_ms()},
-    Queued = Trip#trip{queue = queue:in(Item, Trip#trip.queue)},
+    Queued = Trip#trip{queue = queue:in(Item, Trip#trip.queue), loan = lend(Item, Trip#trip.loan)},
     case tag(Request) of
         none -> Queued;
         Tag -> look_out(Item, Queued#trip{calls = (Trip#trip.calls)#{Tag => queued}})
@@ -107,6 +109,8 @@ handle({{lookout, {Program, Tag}}, _, process, _, {result, down}}, #trip{calls =
 ->
     ok = holt_relay_target:answer({Program, Tag}, not_found),
     cancel(Tag, Trip);
+handle({lent, Worker, Borrower}, #trip{worker = {Worker, Number}, queue = Queue} = Trip) ->
+    Trip#trip{loan = queue:fold(fun lend/2, {open, Borrower, Number}, Queue)};
 handle(hurry, #trip{queue = Queue} = Trip) ->
     watch_worker(Trip#trip{queue = queue:in(hurry, Queue)});
 handle({stuck, Worker}, #trip{worker = Worker, daemon = Daemon, id = Id} = Trip) ->
@@ -135,7 +139,9 @@ handle(stop, #trip{calls = Calls} = Trip) ->
     lists:foldl(fun cancel/2, Trip#trip{phase = finishing}, maps:keys(Calls));
 handle(close, #trip{phase = open} = Trip) ->
     _ = erlang:send_after(?CLOSE_MS, self(), give_up),
-    refuse(first_unstarted(Trip), Trip#trip{phase = closing});
+    {Lent, _Others} = split_lent(Trip),
+    Refusing = refuse(first_unstarted(Trip), Trip#trip{phase = closing}),
+    Refusing#trip{queue = Lent};
 handle(give_up, #trip{confirmer = Confirmer} = Trip) when is_pid(Confirmer) ->
     true = exit(Confirmer, kill),
     Trip#trip{unconfirmed = #{}};
@@ -188,18 +194,45 @@ start({Number, _, Request, _} = Item, #trip{calls = Calls} = Trip) ->
 start_message({Number, Program, Request, ReceivedMs}, Trip) ->
     case holt_relay_request:try_send(Request, Program) of
         wait ->
-            Send = fun() -> {Program, holt_relay_request:send(Request, Program, ReceivedMs)} end,
+            Self = self(),
+            Send = fun() ->
+                ok = holt_loan:on_lent(fun(Borrower) -> Self ! {lent, self(), Borrower} end),
+                {Program, holt_relay_request:send(Request, Program, ReceivedMs)}
+            end,
             Trip#trip{worker = {spawn_worker(sender, Send), Number}};
         Sent ->
             after_message(Sent, Number, Program, Trip)
     end.
 
 -spec sender_exited(Reason :: term(), #trip{}) -> #trip{}.
+sender_exited({result, {Program, {kept, Pid, Target}}}, #trip{loan = {_, Pid, Last}} = Trip) ->
+    {_Lent, Others} = split_lent(Trip),
+    Next = Trip#trip{worker = none, loan = none, queue = Others},
+    after_message({sent, Target}, Last, Program, Next);
 sender_exited({result, {Program, Sent}}, #trip{worker = {_, Number}} = Trip) ->
-    after_message(Sent, Number, Program, Trip#trip{worker = none});
+    after_message(Sent, Number, Program, Trip#trip{worker = none, loan = none});
 %% Sending is the last step, so a crash has come before it.
 sender_exited(_Crash, #trip{worker = {_, Number}} = Trip) ->
-    refuse(Number, Trip#trip{worker = none}).
+    refuse(Number, Trip#trip{worker = none, loan = none}).
+
+%% An `init' may be waiting for a later message than the worker's.
+-spec lend(item() | hurry, Loan) -> Loan when Loan :: {open | stopped, pid(), pos_integer()} | none.
+lend({Number, _, Request, _}, {open, Borrower, Last}) ->
+    case element(1, Request) =:= send andalso holt_loan:pass(Borrower, element(5, Request)) of
+        true -> {open, Borrower, Number};
+        false -> {stopped, Borrower, Last}
+    end;
+lend(_Item, Loan) ->
+    Loan.
+
+%% Returns the queued requests that are lent, and the rest of the queue.
+-spec split_lent(#trip{}) -> {Queue, Queue} when Queue :: queue:queue(item() | hurry).
+split_lent(#trip{loan = none, queue = Queue}) ->
+    {queue:new(), Queue};
+split_lent(#trip{loan = {_, _, Last}, queue = Queue}) ->
+    IsLent = fun(Item) -> Item =/= hurry andalso element(1, Item) =< Last end,
+    {Lent, Others} = lists:partition(IsLent, queue:to_list(Queue)),
+    {queue:from_list(Lent), queue:from_list(Others)}.
 
 -spec after_message(holt_relay_request:sent(), pos_integer(), Program :: pid(), #trip{}) -> #trip{}.
 after_message({sent, Target}, Number, Program, #trip{unconfirmed = Targets} = Trip) ->
@@ -281,6 +314,7 @@ take(Number, Trip) ->
     Trip#trip{taken = Number, is_report_due = true}.
 
 -spec first_unstarted(#trip{}) -> pos_integer().
+first_unstarted(#trip{loan = {_, _, Last}}) -> Last + 1;
 first_unstarted(#trip{worker = {_, Number}}) -> Number + 1;
 first_unstarted(#trip{taken = Taken}) -> Taken + 1.
 

@@ -11,13 +11,14 @@
 %%   outbox    sends what is in the queue, and what is added meanwhile      extend/2
 %% '''
 %%
-%% A process that delivers one message without a queue, as for a C program, does both.
+%% A process that delivers one message of a C program lends that itself.  It then tells the owner of
+%% the program's queue, which lends the later ones with {@link pass/2}.
 -module(holt_loan).
 
 %% For couriers
--export([lend/3]).
-%% For the outbox
--export([new/1, extend/2, settle/3]).
+-export([lend/3, on_lent/1]).
+%% For the owners of queues
+-export([new/1, extend/2, settle/3, pass/2]).
 
 -export_type([loan/0, source/0]).
 
@@ -68,8 +69,18 @@ lend(Source, Pid, {Keeper, Alias}, Deadline) ->
     Result.
 
 -spec begin_loan(source(), pid()) -> boolean().
-begin_loan({queue, _Target}, Pid) -> ok =:= gen_server:cast(holt_outbox, {lend, self(), Pid});
-begin_loan({message, Message}, Pid) -> is_plain(Message) andalso send(Pid, Message).
+begin_loan({queue, _Target}, Pid) ->
+    ok =:= gen_server:cast(holt_outbox, {lend, self(), Pid});
+begin_loan({message, Message}, Pid) ->
+    IsLent = pass(Pid, Message),
+    _ = [OnLent(Pid) || IsLent, OnLent <- [get({?MODULE, on_lent})], OnLent =/= undefined],
+    IsLent.
+
+%% @doc Has a function called with each process to which the calling one lends its single message.
+-spec on_lent(fun((Borrower :: pid()) -> term())) -> ok.
+on_lent(Fun) ->
+    _ = put({?MODULE, on_lent}, Fun),
+    ok.
 
 %% A recalled courier leaves the messages with the process, since its node is about to pass the
 %% queue on and they would arrive twice.
@@ -123,7 +134,7 @@ extend(Casts, Loan) ->
 add(#cast{sender = Sender}, #loan{stopped = Stopped} = Loan) when is_map_key(Sender, Stopped) ->
     Loan;
 add(#cast{message = Message, sender = Sender, number = Number}, Loan) ->
-    case is_plain(Message) andalso send(Loan#loan.borrower, Message) of
+    case pass(Loan#loan.borrower, Message) of
         true -> Loan#loan{numbers = (Loan#loan.numbers)#{Number => []}};
         false -> Loan#loan{stopped = (Loan#loan.stopped)#{Sender => []}}
     end.
@@ -148,13 +159,12 @@ settle({How, Pid}, #loan{borrower = Pid, numbers = Numbers}, Instance) ->
 settle(_Result, _EarlierOrNone, _Instance) ->
     #{}.
 
--spec is_plain(Message :: term()) -> boolean().
-is_plain({'$gen_cast', _}) -> false;
-is_plain(_Message) -> true.
-
-%% The process may have started, and be moving on already.
--spec send(pid(), Message :: term()) -> boolean().
-send(Pid, Message) ->
+%% @doc Lends a message, unless it is a cast or cannot go now.  The process may have started, and be
+%% moving on already.
+-spec pass(Borrower :: pid(), Message :: term()) -> IsLent :: boolean().
+pass(_Pid, {'$gen_cast', _}) ->
+    false;
+pass(Pid, Message) ->
     IsSent = holt_gate:enter(Pid) andalso erlang:send(Pid, Message, [noconnect, nosuspend]) =:= ok,
     ok = holt_gate:leave(),
     IsSent.

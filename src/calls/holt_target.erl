@@ -50,7 +50,7 @@
 -callback confirms_casts() -> boolean().
 %% Returns the request that delivers queued casts.  It succeeds with `{ok, Count}' for the first
 %% ones.  A target that acknowledges casts applies those of a ticket once, and repeats its count.
-%% Any other kind also gets `direct', for a sender's own attempt, and may give a courier the outcome
+%% Any other kind also gets `direct', for a sender's own attempt, and may succeed with the outcome
 %% of a loan in the place of the count ({@link holt_loan}).
 -callback cast_request([Cast :: term(), ...], holt_cast_delivery:attempt() | direct) ->
     Request :: term().

@@ -38,6 +38,7 @@ in_a_cluster(Config) ->
         fun a_reply_follows_a_cast/2,
         fun an_exit_follows_the_casts/2,
         fun a_start_gets_its_reply/2,
+        fun a_start_gets_the_messages_ahead_of_a_cast/2,
         fun only_a_blocking_call_fails_in_backoff/2,
         fun a_blocking_call_waits_for_one_start/2,
         fun a_full_lane_refuses_for_a_child_that_is_down/2,
@@ -361,6 +362,27 @@ a_start_gets_its_reply(#{nodes := [A | _] = Nodes, path := Path} = World, _) ->
     ?assertMatch({ok, [1], _}, run(C, call, ?R, curious, log)),
     bring_up(Nodes, curious),
     holt_ct_program:stop(C).
+
+%% The first start fails, and the one that succeeds gets each message once.
+a_start_gets_the_messages_ahead_of_a_cast(#{nodes := [A | _] = Nodes} = World, C) ->
+    take_down(World, A, gauge),
+    Mailbox = fun() ->
+        {Code, Pid, _} = run(C, whereis, ?R, gauge),
+        Code =:= ok andalso holt_ct_session:is_asking(Pid) andalso
+            call(node(Pid), erlang, process_info, [Pid, messages])
+    end,
+    [?OK = run(C, send, ?R, gauge, N) || N <- [1, 2]],
+    holt_ct_session:fail_starts(Nodes, gauge, ask),
+    holt_ct:await_equal({messages, [1, 2]}, Mailbox),
+    [?OK = run(C, Function, ?R, gauge, N) || {Function, N} <- [{send, 3}, {cast, 4}, {send, 5}]],
+    holt_ct:await_equal({messages, [1, 2, 3]}, Mailbox),
+
+    {ok, First, _} = run(C, whereis, ?R, gauge),
+    true = call(A, erlang, exit, [First, kill]),
+    holt_ct:wait_until(fun() -> element(2, run(C, whereis, ?R, gauge)) =/= First end),
+    holt_ct:await_equal({messages, [1, 2, 3]}, Mailbox),
+    bring_up(Nodes, gauge),
+    ?assertMatch({ok, [1, 2, 3, 4, 5], _}, run(C, call, ?R, gauge, log)).
 
 only_a_blocking_call_fails_in_backoff(#{nodes := [A | _] = Nodes} = World, C) ->
     take_down(World, A, fragile),
