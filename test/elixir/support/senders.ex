@@ -26,8 +26,10 @@ defmodule Lab.Senders do
     {:ok, _} = Holt.register(key, start, restart: :permanent)
   end
 
+  # A room traps exits, because any number of casts can come before the one that its player needs.
   def start({:room, _} = key, ledger) do
-    spec = Room.spec(key: key, ledger: ledger, in_init: {Room, :load, []})
+    hooks = [in_init: {Room, :load, []}, in_terminate: {:erlang, :self, []}]
+    spec = Room.spec([key: key, ledger: ledger] ++ hooks)
     {:ok, _} = Holt.Supervisor.start_child(Lab.Unique, spec)
   end
 
