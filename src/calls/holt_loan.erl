@@ -147,9 +147,9 @@ settle({How, Pid}, #loan{borrower = Pid, numbers = Numbers}, Instance) ->
     case How =:= left andalso Numbers =/= #{} andalso holt_log:may_say(Instance, messages) of
         true ->
             ?LOG_WARNING(
-                "holt: ~ts: this node stops while ~p is in its init with ~b messages from here, "
+                "holt: ~ts: this node stops while ~ts is in its init with ~b messages from here, "
                 "which are lost if that start fails",
-                [holt_log:instance(Instance), Pid, map_size(Numbers)],
+                [holt_log:instance(Instance), holt_error:show(Pid, 10), map_size(Numbers)],
                 holt_log:meta()
             );
         false ->
