@@ -6,7 +6,7 @@
 
 -include("holt_keeper.hrl").
 
--export([is_candidate/3, name_holders/3, is_overtaken/2]).
+-export([is_candidate/3, name_holders/3, is_overtaken/2, name_reserver/3]).
 %% For the keeper of the old child
 -export([verdict/2, lacks_code/1, suggest_option/2]).
 
@@ -53,6 +53,22 @@ is_overtaken(#{refusals := Refusals, reserved := Reserved}, #{replace_failing :=
      || MayReplace, {Registry, Key, Pid} <- Refusals, lists:member(Pid, Reserved)
     ],
     Holders =/= [] andalso lists:all(fun erlang:is_pid/1, Holders).
+
+%% @doc Adds to a failed start the child that is down and has its name, for {@link holt_revival}.
+-spec name_reserver(Refused, holt_lineage:reports(), holt_children:config()) ->
+    Refused | {reserved_for, Id :: term(), Refused}.
+name_reserver(Refused, #{refusals := Refusals, reserved := Reserved}, #{name := Name}) ->
+    Ids = [
+        Id
+     || holt_compat:is_horde(Name),
+        {Registry, Key, Pid} <- Refusals,
+        lists:member(Pid, Reserved),
+        Id <- holt_reservations:holders(Name, holt_child:name_hash(Registry, Key))
+    ],
+    case Ids of
+        [Id | _] -> {reserved_for, Id, Refused};
+        [] -> Refused
+    end.
 
 %% @doc `again': the child has yet to be tried on this member.
 -spec verdict(New :: holt_child:child(), #data{}) -> replaceable | again | kept.

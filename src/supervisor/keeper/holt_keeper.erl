@@ -36,6 +36,7 @@
     | {busy, pid()}
     | exists
     | {held_by, Ids :: [term()]}
+    | {reserved_for, Id :: term(), ignore | {error, already_present}}
     | {error, term()}.
 -type info() :: #{
     state := running | restarting | waiting | quarantined,
@@ -71,6 +72,8 @@
     dismissed => true,
     %% holt_crashes lists the child as down.
     crash => {down, Reason :: term()},
+    %% The monotonic time at which the start function last returned an error.
+    failed_at => integer(),
     history => holt_custody:history(),
     lost => holt_lineage:refusal(),
     dispute => holt_dispute:dispute(),
@@ -138,7 +141,8 @@ appoint(Name, Id) ->
     end.
 
 %% @doc Gives a keeper an order, and waits as long as it takes.
--spec call(Keeper :: pid(), whereis | holt_orders:order()) -> term().
+-spec call(Keeper :: pid(), whereis | {restart, AskedAt :: integer()} | holt_orders:order()) ->
+    term().
 call(Keeper, Request) ->
     try
         gen_server:call(Keeper, Request, infinity)
@@ -299,6 +303,15 @@ request(Order, From, Data) when
         AgainOrKept ->
             ok = reply(From, AgainOrKept),
             Data
+    end;
+request({restart, AskedAt}, From, #data{life = Life, notes = Notes} = Data) ->
+    %% A request that has waited behind a failed start shares its error; see holt_revival.
+    case {holt_lifecycle:crash(Life), Notes} of
+        {{down, Reason}, #{failed_at := FailedAt}} when FailedAt > AskedAt ->
+            ok = reply(From, {error, Reason}),
+            Data;
+        _ ->
+            request(restart, From, Data)
     end;
 request(Order, From, Data) when
     Order =:= stop; Order =:= release; Order =:= restart; element(1, Order) =:= move

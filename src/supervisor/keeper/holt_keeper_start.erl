@@ -15,7 +15,12 @@
 
 %% `other': the start function has returned the process of another child.
 -type refused() ::
-    ignore | exists | {other, holt_keeper:started()} | {held_by, [term()]} | {error, term()}.
+    ignore
+    | exists
+    | {other, holt_keeper:started()}
+    | {held_by, [term()]}
+    | {reserved_for, Id :: term(), ignore | {error, already_present}}
+    | {error, term()}.
 -type failed() :: {failed, refused(), holt_dispute:dispute() | none}.
 
 %% @doc Starts a new child and answers the caller.  If that fails, only a singleton keeps a record.
@@ -285,7 +290,8 @@ start_error(Reason, Child, #data{name = Name, id = Id, start_ms = Ms, move = Mov
             Now > Since + ?LASTING_MS -> lasting_error;
             true -> error
         end,
-    {[{failed, {Kind, Reason, Now}}], Data#data{move = Noted}}.
+    Notes = (Data#data.notes)#{failed_at => erlang:monotonic_time()},
+    {[{failed, {Kind, Reason, Now}}], Data#data{move = Noted, notes = Notes}}.
 
 %% Runs the start function once, and writes the new process to the record.  `From' is the caller
 %% that waits for a new child.
@@ -383,8 +389,10 @@ unless_held(Checked, #{shutdown := Shutdown} = Child, Reports, _From, Config) ->
         {[], {error, already_present}} ->
             case holt_failing:is_overtaken(Reports, Config) of
                 true -> {held_by, []};
-                false -> Checked
+                false -> holt_failing:name_reserver(Checked, Reports, Config)
             end;
+        {[], ignore} ->
+            holt_failing:name_reserver(Checked, Reports, Config);
         {[], _} ->
             Checked;
         {Ids, {own, Started}} ->
@@ -397,6 +405,7 @@ unless_held(Checked, #{shutdown := Shutdown} = Child, Reports, _From, Config) ->
 
 -spec reason(refused()) -> ignore | exists | {error, term()}.
 reason({held_by, _}) -> {error, already_present};
+reason({reserved_for, _Id, Refused}) -> Refused;
 reason({other, Started}) -> {error, {already_started, element(2, Started)}};
 reason(Refused) -> Refused.
 

@@ -29,6 +29,13 @@ defmodule Lab.Ported do
     if key == :stays, do: {:noreply, items}, else: {:stop, :normal, items}
   end
 
+  @doc "Fails a start while the setting `:judge` names a process, and notifies that process."
+  def ask_judge do
+    if judge = Application.get_env(:lab, :judge) do
+      exit({:shutdown, send(judge, {:attempt, System.unique_integer()})})
+    end
+  end
+
   def has_quorum?(_members), do: true
 
   @doc "Chooses the first living node of the specification's key `prefer`."
