@@ -129,7 +129,7 @@ defmodule Holt.Registry do
     * `:name` - the registry's name, an atom. Required, and the same on every node.
     * `:keys` - `:unique` (default), `:duplicate`, or `:group` for a `Holt.Group` scope.
     * `:members` - `:auto` (default) for every connected node that runs the registry, or a list as
-      for `Holt.Cluster.set_members/3`. With `compat: :horde`, the default is `[]`.
+      for `Holt.Cluster.set_members/3`.
     * `:node_allow`, `:node_deny` - filters for the nodes that may be members. They default to the
       application settings.
     * `:conflict` - the winner of a name conflict: `:keep_newest` (default), `:keep_oldest`, or

@@ -6,6 +6,7 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([setting/0, is_mode/1, parse/4, publish/1, is_horde/1, conflict_rules/1]).
+-export([warn_joined/2]).
 
 -type kind() :: registry | supervisor.
 -type parsed() :: {ok, holt_options:config()} | {error, holt_options:cause()}.
@@ -43,10 +44,10 @@ default_mode(supervisor, #{ids := generated}) -> setting();
 default_mode(supervisor, _Options) -> none.
 
 -spec defaults(kind(), Options :: map()) -> map().
-defaults(registry, #{keys := Keys}) when Keys =/= unique -> #{members => []};
-defaults(registry, _Options) -> #{members => [], conflict_exit => bare};
+defaults(registry, #{keys := Keys}) when Keys =/= unique -> #{};
+defaults(registry, _Options) -> #{conflict_exit => bare};
 defaults(supervisor, _Options) ->
-    #{members => [], restart_temporary_on_node_down => true, replace_failing => true}.
+    #{restart_temporary_on_node_down => true, replace_failing => true}.
 
 %% The options that holt knows, but that have no effect in Horde.
 -spec is_ignored(kind(), Key :: term(), Options :: map()) -> boolean().
@@ -76,7 +77,7 @@ parse_without(Ignored, Parse, Options) ->
     case Parse(Kept) of
         {ok, #{name := Name} = Config} ->
             ok = warn(Name, lists:sort(Ignored)),
-            {ok, Config#{compat => horde}};
+            {ok, Config#{compat => horde, omits_members => not is_map_key(members, Kept)}};
         {error, {unknown_option, Key}} when is_map_key(Key, Kept) ->
             parse_without([Key | Ignored], Parse, Kept);
         {error, Cause} ->
@@ -95,11 +96,34 @@ warn(Name, Ignored) ->
 
 %% @doc Records the mode of an instance that is starting.
 -spec publish(holt_options:config()) -> ok.
-publish(#{name := Name, compat := horde, conflict_exit := Exit, conflict_grace_ms := GraceMs}) ->
+publish(#{name := Name, compat := horde, omits_members := OmitsMembers} = Config) ->
+    #{conflict_exit := Exit, conflict_grace_ms := GraceMs} = Config,
+    ok = holt_node_facts:put({warns_on_join, Name}, OmitsMembers),
     persistent_term:put({?MODULE, Name}, {Exit, GraceMs});
 publish(#{name := Name}) ->
     _ = persistent_term:erase({?MODULE, Name}),
     ok.
+
+%% @doc Logs, once, that an instance without the option `members' has met a peer.  In Horde it would
+%% have stayed alone, and it may be meant to.
+-spec warn_joined(Name :: atom(), node()) -> ok.
+warn_joined(Name, Node) ->
+    case holt_node_facts:take({warns_on_join, Name}, false) andalso is_horde(Name) of
+        true ->
+            ?LOG_WARNING(
+                "holt: instance ~ts has joined ~ts, because it has no option members. In Horde it "
+                "would be alone. Pass ~s to keep it to its node, or ~s to silence this warning",
+                [
+                    holt_log:instance(Name),
+                    Node,
+                    holt_syntax:hint("members => []", "members: []"),
+                    holt_syntax:hint("members => auto", "members: :auto")
+                ],
+                holt_log:meta(Name, #{})
+            );
+        false ->
+            ok
+    end.
 
 -spec is_horde(Instance :: term()) -> boolean().
 is_horde(Name) ->

@@ -20,7 +20,7 @@
 -module(holt_members).
 
 %% The list
--export([new/2, set/2, join/3, leave/1, merge/2, renamed/2, with_names/2]).
+-export([new/2, restrict/2, set/2, join/3, leave/1, merge/2, renamed/2, with_names/2]).
 -export([listed/1, postpone/3, postponed/1, apply_postponed/1]).
 -export([list/1, declared/1, is_member/2, on_node/2, has_left/1, is_out/1, export/1]).
 %% The node filter
@@ -77,6 +77,12 @@ new(Self, List) ->
     Stamp = {0, Self},
     Marks = maps:from_keys([Self | List], {Stamp, true}),
     #members{self = Self, mode = {Stamp, list}, marks = Marks}.
+
+%% @doc Replaces the start options with this list.
+-spec restrict([member()], members()) -> members().
+restrict(List, #members{self = Self} = Members) ->
+    #members{mode = Mode, marks = Marks} = new(Self, List),
+    Members#members{mode = Mode, marks = Marks}.
 
 %% @doc Replaces the list.  A mark of removal overrides the additions of peers that this member has
 %% yet to hear of.  So it is not renewed, and an unconnected member of the start options gets none.

@@ -23,6 +23,7 @@ tell(Name, {news, repaired, Member, Names, Changes, TookMs}) ->
     holt_bell:tell(Name, [holt, member, repaired], Measurements, of_member(Member));
 tell(Name, {news, What, Member, Names, _, _}) ->
     ok = note_change(What, Name),
+    _ = What =:= up andalso is_auto(Name) andalso holt_compat:warn_joined(Name, element(2, Member)),
     _ = may_log(What, Name, Names) andalso say(What, Name, Member, Names),
     case What =:= absent andalso not is_silent(Name, Names) of
         true -> ok = holt_cut_off:check(Name);
@@ -31,6 +32,13 @@ tell(Name, {news, What, Member, Names, _, _}) ->
     {Event, Metadata} = event(What),
     Measurements = #{count => 1, names => Names},
     holt_bell:tell(Name, Event, Measurements, maps:merge(of_member(Member), Metadata)).
+
+-spec is_auto(Name :: atom()) -> boolean().
+is_auto(Name) ->
+    case holt_members:load(Name) of
+        {ok, Members} -> holt_members:list(Members) =:= auto;
+        error -> false
+    end.
 
 -spec may_log(holt_nif:news(), atom(), Names :: non_neg_integer()) -> boolean().
 may_log(What, Name, Names) ->

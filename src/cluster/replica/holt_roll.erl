@@ -40,6 +40,8 @@
     %% Reads the members of the instance that this one follows.
     follows :: none | {module(), atom(), [term()]},
     members :: holt_members:members(),
+    %% See is_bystander/4.
+    omits_members = false :: boolean(),
     newcomers = holt_newcomers:new() :: holt_newcomers:newcomers(),
     %% The latest list of each node that waits to be merged.
     delayed = #{} :: #{node() => {Timer :: reference(), holt_members:export()}},
@@ -55,7 +57,8 @@
 %% @doc What others have said is kept over a crash; what was said at the start may be new.
 -spec new(Kind :: module(), ok | adopted, holt_options:config()) -> roll().
 new(Kind, Opened, Config) ->
-    new(Kind, Opened, Config, holt_kind:optional(Kind, follows, [Config], none)).
+    Roll = new(Kind, Opened, Config, holt_kind:optional(Kind, follows, [Config], none)),
+    Roll#roll{omits_members = maps:get(omits_members, Config, false)}.
 
 -spec new(module(), ok | adopted, holt_options:config(), none | tuple()) -> roll().
 new(Kind, Opened, #{name := Name, members := Said, node_filter := Filter}, none) ->
@@ -282,14 +285,25 @@ known(Name) ->
 -spec told(pid(), holt_members:export(), holt_links:links(), roll()) ->
     {holt_links:links(), roll()}.
 told(Pid, Theirs, Links, #roll{members = Members} = Roll) ->
+    IsBystander = is_bystander(Pid, Theirs, Links, Roll),
     case holt_members:admits(node(Pid), Members) andalso delay_ms(Pid, Theirs, Links, Roll) of
         false ->
             {Links, Roll};
+        _ when IsBystander ->
+            adopt(holt_members:restrict(present(Roll), Members), Links, Roll);
         0 ->
             merge(Pid, Theirs, Links, Roll);
         Ms ->
             {Links, merge_later(Ms, Pid, Theirs, Roll)}
     end.
+
+%% Horde's users omit `members', and may need a ready node before they call `set_members'.  So the
+%% list of an instance that refuses this member's hello is no removal.  The member stays apart.
+-spec is_bystander(pid(), holt_members:export(), holt_links:links(), roll()) -> boolean().
+is_bystander(Pid, Theirs, Links, #roll{members = Members, omits_members = OmitsMembers}) ->
+    OmitsMembers andalso holt_members:export(Members) =:= none andalso
+        not lists:keymember(Pid, 2, holt_links:processes(Links)) andalso
+        holt_members:is_out(holt_members:merge(Theirs, Members)).
 
 %% A newcomer's list waits if it would remove this member or one of its peers.
 -spec delay_ms(pid(), holt_members:export(), holt_links:links(), roll()) -> non_neg_integer().

@@ -20,6 +20,7 @@ defmodule Holt.ManualTest do
     "is stalled",
     "cannot decode a value",
     "these options are ignored, as in Horde",
+    "because it has no option members",
     "has no effect in holt and is ignored",
     "the application holt is not running",
     "acknowledged its last writes",

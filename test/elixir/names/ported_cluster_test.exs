@@ -187,8 +187,9 @@ defmodule Holt.PortedClusterTest do
   end
 
   @tag :extended
-  test "as in Horde, an instance without members is alone and waits for no peer" do
-    tree = [{Holt.DynamicSupervisor, name: Lab.Dynamic, compat: :horde, settle_ms: 3_600_000}]
+  test "as in Horde, an instance with an empty member list is alone and waits for no peer" do
+    options = [name: Lab.Dynamic, compat: :horde, members: [], settle_ms: 3_600_000]
+    tree = [{Holt.DynamicSupervisor, options}]
 
     for node <- Test.start_cluster(2, children: tree).nodes do
       assert node(start_child(node, {Lab.Worker, key: 1})) == node

@@ -83,6 +83,52 @@ defmodule Holt.HordeCompatTest do
     end
   end
 
+  test "an instance without members joins its peers, and says so once", %{nodes: [a, b] = nodes} do
+    books = for node <- nodes, book = Lab.book(node), Lab.record_logs(node, book), do: book
+    instances = [{Plain, []}, {Auto, [members: :auto]}, {Single, [members: []]}]
+    for node <- nodes, {name, options} <- instances, do: add(node, name, options)
+    for node <- nodes, name <- [Plain, Auto], do: Lab.await(fn -> members(node, name) == nodes end)
+    assert members(a, Single) == [a]
+
+    # The child outlasts its member, which then joins a second time.
+    {:ok, pid} = start(a, {Holt.DynamicSupervisor, Plain}, spec(:plain))
+    [other] = nodes -- [node(pid)]
+    :ok = Test.call(node(pid), :supervisor, :terminate_child, [:kernel_safe_sup, Plain])
+    Lab.await(fn -> List.keymember?(Lab.alive([other]), :plain, 0) end)
+    {:ok, _} = Test.call(node(pid), :supervisor, :restart_child, [:kernel_safe_sup, Plain])
+    Lab.await(fn -> members(a, Plain) == nodes and members(b, Plain) == nodes end)
+
+    book = Enum.find(books, &(node(&1) == other))
+    warnings = for {:log, _, text} <- Lab.notes(book), text =~ "no option members", do: text
+    assert [warning] = warnings
+    assert warning =~ ~r/Plain has joined #{node(pid)}.*members(:| =>) \[\]/
+  end
+
+  test "an instance without members works until a list includes it", %{nodes: [a, b] = nodes} do
+    add(a, Listed, [])
+    :ok = Test.call(a, Holt.Cluster, :set_members, [Listed, [a]])
+    add(b, Listed, [])
+    Lab.await(fn -> {:ok, [{Listed, b}]} == list(b, Listed) end)
+    Lab.await(fn -> Test.call(b, Holt.Cluster, :ready?, []) end)
+
+    assert {:ok, pid} = start(b, {Holt.DynamicSupervisor, Listed}, spec(:early))
+    assert node(pid) == b
+    :ok = Test.call(b, Holt.Cluster, :set_members, [Listed, nodes])
+    Lab.await(fn -> listed(a, Listed, :early)[:pid] == pid end)
+  end
+
+  defp add(node, name, options) do
+    spec = Holt.DynamicSupervisor.child_spec([name: name] ++ options)
+    {:ok, _} = Test.call(node, :supervisor, :start_child, [:kernel_safe_sup, spec])
+  end
+
+  defp list(node, name) do
+    with {:ok, members} <- Test.call(node, :holt_members, :load, [name]),
+         do: {:ok, :holt_members.list(members)}
+  end
+
+  defp members(node, name), do: Keyword.values(Test.call(node, Holt.Cluster, :members, [name]))
+
   defp via(key), do: {:via, Holt.Registry, {Lab.Names, key}}
   defp whereis(node, key), do: Test.call(node, GenServer, :whereis, [via(key)])
 
