@@ -63,7 +63,7 @@ restart(Name, Id) ->
         _BusyOrStopped -> {error, already_present}
     end.
 
-%% Another request has restarted it.  The record may still be on its way, or the process has crashed.
+%% Another request has restarted it.  The record may be on its way, or the process has crashed.
 -spec find_process(atom(), Id :: term(), holt_nif:child() | none | holt_nif:invalid()) -> result().
 find_process(Name, Id, {_, _, _, _, _, _, _} = Record) ->
     case holt_arrival:phase(Record) of

@@ -163,7 +163,8 @@ horde_implies_the_option(Config) ->
         {ok, Pid} = Replace(),
         ?assertEqual([Pid], children())
     end),
-    play(Config, Horde#{replace_failing => false}, fun(_B) -> ?assertEqual(ignore, Replace()) end).
+    %% Without the option, the start only tries the old child again.
+    play(Config, Horde#{replace_failing => false}, fun(_B) -> ?assertEqual(?ENOENT, Replace()) end).
 
 %% This start function carries on without a name that is taken.
 several_holders_are_replaced(Config) ->
