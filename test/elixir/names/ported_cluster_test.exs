@@ -168,7 +168,7 @@ defmodule Holt.PortedClusterTest do
 
   @tag :extended
   test "a conflict waits for the winner's record, and not for the registry's next check" do
-    tree = [{Holt.Registry, name: Lab.Names}, supervisor([])]
+    tree = [{Holt.Registry, name: Lab.Names, members: []}, supervisor(members: [])]
     options = [children: tree, env: [holt: [compat: :horde]]]
     %{nodes: [a, b] = nodes} = Test.start_cluster(2, options)
     winner = start_child(b, Lab.Ported.spec(:stops))
