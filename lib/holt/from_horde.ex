@@ -16,7 +16,7 @@ defmodule Holt.FromHorde do
   bridge.
   """
 
-  alias Holt.FromHorde.{Board, Instance, Plan, Switch}
+  alias Holt.FromHorde.{Board, Instance, Plan, Record, Switch}
 
   @type side :: :horde | :holt
 
@@ -38,8 +38,9 @@ defmodule Holt.FromHorde do
   @doc """
   Puts one library in charge of all registries and supervisors, and waits until the other is empty.
 
-  Names and metadata are copied, and each child restarts once. The progress is logged. You can
-  repeat or reverse a switch at any time, from any node with the bridge.
+  Names and metadata are copied, and each child restarts. `:ok` means that every child runs in that
+  library, unless it has ended or you have terminated it. The progress is logged. You can repeat or
+  reverse a switch at any time, from any node with the bridge.
 
   ## Options
 
@@ -97,7 +98,7 @@ defmodule Holt.FromHorde do
   def discard(id) do
     require_bridge()
 
-    case Enum.find(Instance.all(:supervisor), &Plan.failed?(Holt.Crdt.get(&1.notes, id))) do
+    case Enum.find(Instance.all(:supervisor), &Plan.failed?(Record.get(&1, id))) do
       nil -> {:error, :not_found}
       instance -> Board.discard(instance, id)
     end

@@ -6,10 +6,11 @@ defmodule Holt.FromHorde.Board do
   #     :choice            the side in charge, and when it was chosen; absent until the first switch
   #     {:mover, node}     a supervisor's mover there, and the choice that it has carried out
   #     {:mark, identity}  see `Holt.FromHorde.Plan`
-  #     {:discarded, id}   a child that the user has given up
+  #     {:matched, token}  see `Holt.FromHorde.Recovery`
+  #     {:discarded, key}  a child that the user has given up
 
   alias Holt.FromHorde
-  alias Holt.FromHorde.Instance
+  alias Holt.FromHorde.{Instance, Record}
 
   @type choice :: {time :: integer(), FromHorde.side()} | nil
 
@@ -99,15 +100,24 @@ defmodule Holt.FromHorde.Board do
     end
   end
 
-  @doc "Gives up a child. A retry under way may write its note again, but the next one will not."
-  @spec discard(Instance.t(), id :: term()) :: :ok
-  def discard(instance, id) do
-    :ok = Holt.Crdt.put(instance.board, {:discarded, id}, true)
-    Holt.Crdt.delete(instance.notes, id)
+  @doc "Gives up a child. A retry under way may write its entry again, but the next one will not."
+  @spec discard(Instance.t(), Record.key()) :: :ok
+  def discard(instance, key) do
+    :ok = Holt.Crdt.put(instance.board, {:discarded, key}, true)
+    Record.delete(instance, key)
   end
 
-  @spec discarded?(Instance.t(), id :: term()) :: boolean()
-  def discarded?(instance, id), do: Holt.Crdt.get(instance.board, {:discarded, id}, false)
+  @spec discarded?(Instance.t(), Record.key()) :: boolean()
+  def discarded?(instance, key), do: Holt.Crdt.get(instance.board, {:discarded, key}, false)
+
+  @spec put_match(Instance.t(), token :: Record.key()) :: :ok
+  def put_match(instance, token), do: Holt.Crdt.put(instance.board, {:matched, token}, true)
+
+  @doc "Returns the tokens of those found children that have been matched with an orphan."
+  @spec matched(Instance.t(), tokens :: [Record.key()]) :: MapSet.t(Record.key())
+  def matched(instance, tokens) do
+    MapSet.new(Enum.filter(tokens, &Holt.Crdt.get(instance.board, {:matched, &1}, false)))
+  end
 
   @spec put_mark(Instance.t(), identity :: binary(), choice(), mover :: pid()) :: :ok
   def put_mark(instance, identity, choice, mover) do

@@ -11,7 +11,8 @@ defmodule Holt.FromHorde.Bridge do
   # without the bridge, so a copy of that list would go stale.
   use Supervisor
 
-  alias Holt.FromHorde.{Board, ChildMover, Instance, NameMover, Relay, Side, Strategy, Watcher}
+  alias Holt.FromHorde.{Board, ChildMover, Instance, LastStarts, NameMover, Record, Relay, Side}
+  alias Holt.FromHorde.{Strategy, Watcher, Witness}
 
   @compile {:no_warn_undefined, [Horde.DynamicSupervisor, Horde.Registry]}
 
@@ -93,12 +94,13 @@ defmodule Holt.FromHorde.Bridge do
 
     [{Holt.Crdt, name: instance.board}] ++
       parts(instance) ++
+      [subtree(:holt, {__MODULE__, :start_holt, [instance]})] ++
+      if(instance.kind == :supervisor, do: [{LastStarts, instance}], else: []) ++
       [
-        subtree(:holt, {__MODULE__, :start_holt, [instance]}),
         subtree(:horde, {__MODULE__, :start_horde, [instance, options]}),
         subtree(
           :movers,
-          {Supervisor, :start_link, [[{Watcher, instance}, mover(instance)], limit]}
+          {Supervisor, :start_link, [[{Watcher, instance} | movers(instance)], limit]}
         )
       ]
   end
@@ -107,14 +109,16 @@ defmodule Holt.FromHorde.Bridge do
 
   defp parts(%{kind: :supervisor} = instance) do
     stopper = {Agent, :start_link, [Map, :new, [], [name: instance.stopper]]}
-    [{Holt.Crdt, name: instance.notes}, %{id: :stopper, start: stopper}]
+    # An entry has more than the specification, which may have holt's default size.
+    record = {Holt.Crdt, name: instance.record, value_bytes_max: 16_777_216}
+    [record, %{id: :stopper, start: stopper}]
   end
 
   defp parts(%{flags: %{listeners: []}}), do: []
   defp parts(instance), do: [{Relay, instance}]
 
-  defp mover(%{kind: :supervisor} = instance), do: {ChildMover, instance}
-  defp mover(%{kind: :registry} = instance), do: {NameMover, instance}
+  defp movers(%{kind: :supervisor} = instance), do: [{Witness, instance}, {ChildMover, instance}]
+  defp movers(%{kind: :registry} = instance), do: [{NameMover, instance}]
 
   @spec start_holt(Instance.t()) :: Supervisor.on_start()
   def start_holt(%{name: name} = instance) do
@@ -145,12 +149,15 @@ defmodule Holt.FromHorde.Bridge do
   end
 
   # While Horde is in charge, its exit has to reach the user's supervisor, as without the bridge.
-  # So the restart fails. This function runs in the root, whose dictionary shows a restart.
+  # So the restart fails, except during a switch, where the record must survive. This function runs
+  # in the root, whose dictionary shows a restart.
   @spec start_horde(Instance.t(), keyword()) :: Supervisor.on_start()
   def start_horde(instance, options) do
     restart? = Process.put(:horde_has_run, true) == true
 
-    if restart? and Board.in_charge(instance) == :horde do
+    switching? = Enum.any?(Instance.all(:supervisor), &Record.open?/1)
+
+    if restart? and Board.in_charge(instance) == :horde and not switching? do
       {:error, :horde_has_exited}
     else
       flags = {:flags, horde_flags(instance)}

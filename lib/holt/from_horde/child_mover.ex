@@ -3,45 +3,62 @@ defmodule Holt.FromHorde.ChildMover do
   @moduledoc false
   # Keeps moving this node's children of one supervisor to the side in charge. It reads both sides,
   # asks `Holt.FromHorde.Plan` for jobs, and runs a few of them at a time.
-  use GenServer, shutdown: 20_000
+  #
+  # Its `stage` is one of these. In all but the first it keeps the record, and Horde has no restart
+  # limit: a move can crash the children that use the moved one.
+  #
+  #     :idle                 no switch is under way
+  #     {:prepared, until}    a switch is about to be announced
+  #     :switching            children are left, here or on another node
+  #     {:closing, at}        all have arrived, and the last move's exits may still be spreading
+  use GenServer, shutdown: 3_000
 
-  alias Holt.FromHorde.{Board, Instance, Job, Plan, Side, Survey}
+  alias Holt.FromHorde.{Board, Instance, Job, Pace, Plan, Record, Recovery, Side, View, Witness}
 
   @tick_ms 200
   # Reading both sides is costly, so a queue of jobs is not planned anew at each tick.
   @plan_ms 1_500
   # Horde starts a node's children one by one, so more jobs would only keep more of them down.
   @jobs_max %{holt: 32, horde: 4}
+  # Longer than a switch waits for all nodes to prepare.
+  @prepared_ms 40_000
+  @closing_ms 1_000
   # Less than `:shutdown` above.
-  @last_moves_ms 15_000
+  @last_jobs_ms 2_000
 
-  # `jobs` maps each job's process to its child's id. `failed` has the ids that cannot start.
-  defstruct [:instance, :choice, :valid_until, queue: [], jobs: %{}, failed: [], doubted: %{}]
+  # `jobs` maps each job's process to its key. `failed` has the keys that cannot start. `budget` is
+  # the number of moves that this tick has been granted, and `moves` how many of them are left.
+  defstruct [:instance, :choice, :next_plan] ++
+              [stage: :idle, queue: [], jobs: %{}, failed: [], doubted: %{}, budget: 0, moves: 0]
 
   @spec start_link(Instance.t()) :: GenServer.on_start()
-  def start_link(instance), do: GenServer.start_link(__MODULE__, instance)
+  def start_link(instance), do: GenServer.start_link(__MODULE__, instance, name: instance.mover)
 
-  @doc "Returns the number of children that this node has yet to move, and those that cannot start."
-  @spec progress(Instance.t(), Holt.FromHorde.side()) :: {non_neg_integer(), [map()]}
-  def progress(instance, to) do
-    peers = Board.peers(instance)
+  @doc "Records the children of this node's supervisors, and returns whether a peer has the record."
+  @spec prepare(to :: Holt.FromHorde.side()) :: boolean()
+  def prepare(to) do
+    Enum.all?(Instance.all(:supervisor), fn instance ->
+      :ok = GenServer.call(instance.mover, {:prepare, to}, :infinity)
+      Record.replicated?(instance)
+    end)
+  end
 
-    # Each node also counts what no other will. holt still owes a lost node's children a failover.
-    children =
-      for child <- Side.children(Side.other(to), instance),
-          child.node == node() or (to == :horde and child.node not in peers),
-          do: child.id
-
-    notes =
-      for {_id, note} = entry <- Holt.Crdt.to_list(instance.notes),
-          note.owner == nil or node(note.owner) not in peers,
-          do: entry
+  @doc """
+  Returns the number of children that this node has yet to move, those that cannot start, and
+  whether it still keeps the record.
+  """
+  @spec progress(Instance.t(), Board.choice()) :: {non_neg_integer(), [map()], boolean()}
+  def progress(instance, choice) do
+    {mover, stage} = GenServer.call(instance.mover, :stage, :infinity)
+    view = View.read(instance, choice, mover, false)
+    left = Plan.left(view)
 
     stuck =
-      for {id, %{phase: {:failed, reason, _, _}} = note} <- notes,
-          do: %{id: id, supervisor: instance.name, start: note.spec.start, reason: reason}
+      for key <- left,
+          %{phase: {:failed, reason, _, _}} = entry <- [view.record[key]],
+          do: %{id: key, supervisor: instance.name, start: entry.spec.start, reason: reason}
 
-    {length(Enum.uniq(children ++ Enum.map(notes, &elem(&1, 0)))), stuck}
+    {length(left), stuck, stage != :idle}
   end
 
   @impl true
@@ -50,122 +67,169 @@ defmodule Holt.FromHorde.ChildMover do
     choice = Board.choice(instance)
     :ok = Board.put_mover(instance, choice)
     send(self(), :tick)
-    {:ok, %__MODULE__{instance: instance, choice: choice}}
+    {:ok, %__MODULE__{instance: instance, choice: choice, next_plan: now()}}
   end
 
   @impl true
+  def handle_call({:prepare, to}, _from, state) do
+    choice = Board.choice(state.instance)
+
+    # Another caller may have announced the switch already.
+    if Board.side(choice) == to do
+      {:reply, :ok, state}
+    else
+      state = %{enter(state, {:prepared, now() + @prepared_ms}) | choice: choice}
+      _ = update_record(view(state, choice), state, :present)
+      {:reply, :ok, state}
+    end
+  end
+
+  def handle_call(:stage, _from, state), do: {:reply, {self(), state.stage}, state}
+
+  @impl true
   def handle_info(:tick, state) do
+    # While Horde goes down, its replica may be gone already.
+    state = Side.attempt(state, fn -> advance(state) end) |> pace() |> run()
     Process.send_after(self(), :tick, @tick_ms)
-    {:noreply, advance(state)}
+    {:noreply, state}
   end
 
   def handle_info({:EXIT, job, _reason}, state), do: {:noreply, finished(job, state)}
   def handle_info(_message, state), do: {:noreply, state}
 
-  # Horde would give this node's children to a peer, but this may be the last node that has Horde.
-  # The jobs under way finish in any case. Horde is down if the mover stops because of its crash.
+  # The record has this node's children, so no further one is moved. A job that has stopped its
+  # child gets a moment to start it. Horde is down if the mover stops because of its crash.
   @impl true
-  def terminate(_reason, state) do
-    state = %{state | queue: []}
-    to_holt? = Board.in_charge(state.instance) == :holt
-    state = if to_holt?, do: Side.attempt(state, fn -> advance(state) end), else: state
-    last_moves(state, now() + @last_moves_ms)
+  def terminate(_reason, %{instance: instance} = state) do
+    deadline = now() + @last_jobs_ms
 
-    # Horde stops next, and its peers may fail over a child that has just moved. They take that for
-    # a copy only once this mover is gone, and its node stays connected for a while.
-    if to_holt?, do: Side.attempt(:ok, fn -> Board.withdraw_mover(state.instance) end)
+    for {job, key} <- state.jobs,
+        match?(%{phase: :runs}, Record.get(instance, key)),
+        do: Process.exit(job, :kill)
+
+    if state.stage != :idle do
+      Side.attempt(nil, fn -> update_record(view(state, state.choice), state, :found) end)
+    end
+
+    await_jobs(state.jobs, deadline)
   end
 
-  defp last_moves(%{jobs: jobs}, _deadline) when jobs == %{}, do: :ok
+  defp await_jobs(jobs, _deadline) when jobs == %{}, do: :ok
 
-  defp last_moves(state, deadline) do
+  defp await_jobs(jobs, deadline) do
     receive do
-      {:EXIT, job, _reason} -> last_moves(finished(job, state), deadline)
+      {:EXIT, job, _reason} -> await_jobs(Map.delete(jobs, job), deadline)
     after
-      max(deadline - now(), 0) -> :ok
+      max(deadline - now(), 0) -> Enum.each(Map.keys(jobs), &Process.exit(&1, :kill))
     end
   end
 
   defp finished(job, state) do
-    {id, jobs} = Map.pop(state.jobs, job)
-    others = List.delete(state.failed, id)
-    failed? = Plan.failed?(Holt.Crdt.get(state.instance.notes, id))
-    run(%{state | jobs: jobs, failed: if(failed?, do: [id | others], else: others)})
+    {key, jobs} = Map.pop(state.jobs, job)
+    others = List.delete(state.failed, key)
+    failed? = Plan.failed?(Record.get(state.instance, key))
+    run(%{state | jobs: jobs, failed: if(failed?, do: [key | others], else: others)})
   end
 
   defp advance(state) do
     choice = Board.choice(state.instance)
 
     cond do
-      choice == nil -> state
-      choice == state.choice and state.queue != [] and now() < state.valid_until -> state
-      true -> run(plan(state, choice))
+      choice != state.choice -> plan(enter(state, :switching), choice)
+      choice == nil and state.stage == :idle and not Record.open?(state.instance) -> state
+      now() < state.next_plan -> state
+      true -> plan(state, choice)
     end
   end
 
   defp plan(%{instance: instance} = state, choice) do
     began = now()
     view = view(state, choice)
-    moves = Plan.moves(view)
-    Enum.each(Plan.to_mark(moves, view), &Board.put_mark(instance, &1, choice, self()))
+    stage = next_stage(state.stage, Plan.arrived?(view) and Board.children_moved?(choice))
+    entered = %{enter(state, stage) | choice: choice}
+    {view, jobs} = if stage == :idle, do: close(view, instance), else: jobs(view, entered)
     :ok = Board.put_mover(instance, if(Plan.settled?(view), do: choice))
+    wake_ups = if state.stage == :switching and closing?(stage), do: Plan.wake_ups(view), else: []
 
     %{
-      state
-      | choice: choice,
-        valid_until: now() + Plan.pause_ms(began, now(), @plan_ms),
-        queue: Plan.follow_ups(view) ++ moves,
-        failed: for({id, note} <- view.notes, note.owner == self(), Plan.failed?(note), do: id),
-        doubted: Plan.doubted(view)
+      entered
+      | next_plan: now() + Plan.pause_ms(began, now(), if(jobs == [], do: 1, else: @plan_ms)),
+        queue: jobs ++ wake_ups,
+        failed:
+          for({key, entry} <- view.record, entry.owner == self(), Plan.failed?(entry), do: key),
+        doubted: Recovery.doubted(view)
     }
   end
 
-  defp view(%{instance: instance} = state, choice) do
-    to = Board.side(choice)
-    source = Side.children(Side.other(to), instance)
-    notes = Holt.Crdt.to_map(instance.notes)
-    own = for child <- source, child.node == node(), do: child.identity
-    movers = Enum.uniq([self() | Enum.map(Board.movers(instance), &elem(&1, 0))])
+  defp next_stage({:prepared, until} = stage, arrived?),
+    do: if(now() < until, do: stage, else: next_stage(:switching, arrived?))
 
-    %{
-      to: to,
-      now: now(),
-      me: self(),
-      movers: movers,
-      source: source,
-      notes: notes,
-      target: if(own == [] and notes == %{}, do: [], else: Side.children(to, instance)),
-      marks: Board.marks(instance, own, choice),
-      busy: Map.values(state.jobs),
-      doubted: state.doubted,
-      known: known(instance, notes, movers)
-    }
-  end
+  defp next_stage(_stage, false), do: :switching
+  defp next_stage(:switching, true), do: {:closing, now() + @closing_ms}
+  defp next_stage({:closing, at} = stage, true), do: if(now() < at, do: stage, else: :idle)
+  defp next_stage(:idle, true), do: :idle
 
-  defp known(instance, notes, movers) do
-    case for({_, %{phase: {:landed, pid}} = note} <- notes, note.owner == self(), do: pid) do
-      [] -> %{}
-      pids -> Survey.ask(Enum.map(movers, &node/1), {Side, :known_children, [instance.name, pids]})
+  defp closing?(stage), do: match?({:closing, _}, stage)
+
+  defp enter(state, stage) do
+    case {state.stage, stage} do
+      {:idle, :idle} -> :ok
+      {:idle, _recording} -> Side.limit_restarts(state.instance, false)
+      {_recording, :idle} -> Side.limit_restarts(state.instance, true)
+      _still_recording -> :ok
     end
+
+    %{state | stage: stage}
+  end
+
+  defp view(state, choice) do
+    view = View.read(state.instance, choice, self(), state.stage != :idle)
+    %{view | busy: Map.values(state.jobs), doubted: state.doubted}
+  end
+
+  defp update_record(view, state, arrival),
+    do: View.write(view, state.instance, Plan.updates(view, arrival))
+
+  defp jobs(view, %{instance: instance} = state) do
+    view = update_record(view, state, :found)
+    {writes, recoveries} = Recovery.steps(view)
+    view = View.write(view, instance, writes)
+    jobs = recoveries ++ Plan.jobs(view)
+    Enum.each(Plan.to_mark(jobs, view), &Board.put_mark(instance, &1, state.choice, self()))
+    {view, jobs}
+  end
+
+  defp close(view, instance) do
+    Witness.clear(instance)
+    own = for {key, entry} <- view.record, entry.owner == self(), do: {:delete, key}
+    {View.write(view, instance, own), []}
+  end
+
+  # A budget that was not used up says nothing about what Horde can bear.
+  defp pace(%{queue: []} = state), do: state
+
+  defp pace(state) do
+    budget = Pace.budget(state.instance, state.budget - state.moves)
+    %{state | budget: budget, moves: budget}
   end
 
   defp run(%{queue: [job | queue]} = state) do
     cond do
       map_size(state.jobs) >= @jobs_max[Board.side(state.choice)] -> state
       Board.choice(state.instance) != state.choice -> %{state | queue: []}
-      match?({:move, _, _}, job) and Plan.paused?(length(state.failed)) -> %{state | queue: []}
-      true -> run(%{state | queue: queue, jobs: Map.put(state.jobs, start(job, state), id(job))})
+      elem(job, 0) in [:end, :wake] -> run(start(job, %{state | queue: queue}))
+      elem(job, 0) == :move and Plan.paused?(length(state.failed)) -> %{state | queue: []}
+      state.moves == 0 -> state
+      true -> run(start(job, %{state | queue: queue, moves: state.moves - 1}))
     end
   end
 
   defp run(state), do: state
 
-  defp start(job, state) do
-    :proc_lib.spawn_link(Job, :run, [job, state.instance, state.choice, self()])
+  defp start({_step, key, _argument} = job, state) do
+    pid = :proc_lib.spawn_link(Job, :run, [job, state.instance, self()])
+    %{state | jobs: Map.put(state.jobs, pid, key)}
   end
-
-  defp id({:move, child, _kind}), do: child.id
-  defp id({_step, id, _note}), do: id
 
   defp now, do: System.monotonic_time(:millisecond)
 end

@@ -7,7 +7,7 @@ defmodule Holt.FromHorde.DynamicSupervisor do
   charge, and the other functions cover the children of both.
   """
 
-  alias Holt.FromHorde.{Board, Bridge, Instance, Side, Spec}
+  alias Holt.FromHorde.{Board, Bridge, Instance, Job, Record, Side, Spec, Witness}
 
   @compile {:no_warn_undefined, Horde.DynamicSupervisor}
 
@@ -82,7 +82,7 @@ defmodule Holt.FromHorde.DynamicSupervisor do
     route(supervisor, :start_child, [child_spec], fn name ->
       spec = Supervisor.child_spec(child_spec, [])
       side = if named_in_holt?(name, spec), do: :holt, else: Side.in_charge(name)
-      Side.start_child(side, name, spec)
+      Job.start_new(Instance.get(name), side, spec, fn -> Side.start_child(side, name, spec) end)
     end)
   end
 
@@ -102,13 +102,21 @@ defmodule Holt.FromHorde.DynamicSupervisor do
   @spec terminate_child(GenServer.server(), pid()) :: :ok | {:error, term()}
   def terminate_child(supervisor, pid) when is_pid(pid) do
     route(supervisor, :terminate_child, [pid], fn name ->
-      side = Side.in_charge(name)
-      terminate = & &1.terminate_child(name, pid)
+      instance = Instance.get(name)
 
-      with {:error, :not_found} = error <- terminate.(Side.module(side, :supervisor)) do
-        Side.spare(name, side, error, terminate)
-      end
+      if instance != nil and Record.open?(instance),
+        do: Witness.terminate_child(instance, pid, fn -> terminate_in_either(name, pid) end),
+        else: terminate_in_either(name, pid)
     end)
+  end
+
+  defp terminate_in_either(name, pid) do
+    side = Side.in_charge(name)
+    terminate = & &1.terminate_child(name, pid)
+
+    with {:error, :not_found} = error <- terminate.(Side.module(side, :supervisor)) do
+      Side.spare(name, side, error, terminate)
+    end
   end
 
   @doc "Returns the children of both libraries. One that is between the two is missing."

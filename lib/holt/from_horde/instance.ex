@@ -3,7 +3,7 @@ defmodule Holt.FromHorde.Instance do
   @moduledoc false
   # Lists the bridged registries and supervisors of this node, with the names of their parts.
 
-  @enforce_keys [:name, :kind, :flags, :root, :board, :notes, :relay, :stopper]
+  @enforce_keys [:name, :kind, :flags, :root, :board, :record, :relay, :stopper, :witness, :mover]
   defstruct @enforce_keys
 
   @typedoc "`flags` is the result of Horde's `init/1`."
@@ -13,9 +13,11 @@ defmodule Holt.FromHorde.Instance do
           flags: map(),
           root: atom(),
           board: atom(),
-          notes: atom(),
+          record: atom(),
           relay: atom(),
-          stopper: atom()
+          stopper: atom(),
+          witness: atom(),
+          mover: atom()
         }
 
   @spec root(atom()) :: atom()
@@ -29,9 +31,11 @@ defmodule Holt.FromHorde.Instance do
       flags: flags,
       root: root(name),
       board: :"#{name}.FromHorde.Board",
-      notes: :"#{name}.FromHorde.Notes",
+      record: :"#{name}.FromHorde.Record",
       relay: :"#{name}.FromHorde.Relay",
-      stopper: :"#{name}.FromHorde.Stopper"
+      stopper: :"#{name}.FromHorde.Stopper",
+      witness: :"#{name}.FromHorde.Witness",
+      mover: :"#{name}.FromHorde.Mover"
     }
   end
 

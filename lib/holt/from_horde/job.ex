@@ -4,7 +4,7 @@ defmodule Holt.FromHorde.Job do
   # Carries out one job of `Holt.FromHorde.Plan`, in a process of its own.
 
   alias Holt.FromHorde
-  alias Holt.FromHorde.{Board, Instance, Plan, Side}
+  alias Holt.FromHorde.{Board, Instance, Plan, Record, Side, Spec, Switch, View, Witness}
 
   # Other nodes show the name of a process for a few milliseconds after its exit.
   @name_tries 5
@@ -12,76 +12,143 @@ defmodule Holt.FromHorde.Job do
   @meta_tries 200
   @meta_ms 5
 
-  @spec run(Plan.job(), Instance.t(), Board.choice(), mover :: pid()) :: :ok
-  def run({:move, child, kind}, instance, choice, mover) do
-    from = Side.other(Board.side(choice))
-
-    note = %{
-      spec: Side.full_spec(from, instance.name, child),
-      identity: child.identity,
-      names: names(child.pid),
-      sole?: kind != :twin,
-      owner: mover,
-      phase: :moving
-    }
-
-    Holt.Crdt.put(instance.notes, child.id, note)
-
-    replicated? = replicated?(instance.notes) and replicated?(instance.board)
-
-    case if(replicated?, do: Side.stop_child(from, instance, child), else: {:error, :timeout}) do
-      {:error, _reason} -> delete(instance, child.id)
-      :ok when kind != :copy -> start(instance, child.id, note)
-      _copy_or_unknown -> run({:give_up, child.id, note}, instance, choice, mover)
+  # A job waits in a queue, so each first checks that its entry is still as planned.
+  @spec run(Plan.job(), Instance.t(), mover :: pid()) :: :ok
+  def run({:move, key, kind}, instance, mover) do
+    case Record.get(instance, key) do
+      %{owner: ^mover, phase: :runs} = entry -> move(instance, key, entry, kind)
+      _changed -> :ok
     end
   end
 
-  def run({:start, id, note}, instance, _choice, mover) do
-    if Board.discarded?(instance, id) do
-      delete(instance, id)
+  def run({step, key, entry}, instance, mover) do
+    if Record.get(instance, key) == entry,
+      do: follow_up(step, instance, key, entry, mover),
+      else: :ok
+  end
+
+  defp move(instance, key, entry, kind) do
+    moving = %{View.with_names(entry, Instance.registries()) | phase: :moving, sole?: kind != :twin}
+    job = self()
+
+    # A request can wait long for its turn, and outlive this job.
+    announce = fn pid ->
+      if Process.alive?(job) and Board.in_charge(instance) != entry.side do
+        Record.put(instance, key, %{moving | pid: pid})
+        if pid, do: Witness.expose(pid, job)
+        true
+      end
+    end
+
+    case Record.replicated?(instance) && Side.stop_child(instance, key, announce) do
+      :ok when kind != :copy -> start(instance, key, moving)
+      result when result in [:ok, :unknown] -> Record.put(instance, key, Plan.orphan(moving))
+      {:error, _reason} -> Record.put(instance, key, entry)
+      _not_requested -> :ok
+    end
+  end
+
+  # A former process that is still stopping has the child's names. The next plan tries again.
+  defp follow_up(:start, instance, key, entry, mover) do
+    if entry.pid != nil and Side.alive?(entry.pid) do
+      :ok
     else
-      Holt.Crdt.put(instance.notes, id, %{note | owner: mover})
-      start(instance, id, %{note | owner: mover})
+      claimed = %{
+        entry
+        | owner: mover,
+          phase: if(entry.phase == :runs, do: :moving, else: entry.phase)
+      }
+
+      Record.put(instance, key, claimed)
+      start(instance, key, claimed)
     end
   end
 
-  def run({:keep, id, note}, instance, _choice, mover) do
-    Holt.Crdt.put(instance.notes, id, %{note | owner: mover})
+  # A Horde that is going down drops its children too. It then never answers.
+  defp follow_up(:end, instance, key, entry, _mover) do
+    if entry.side == :holt or Side.horde_runs?(instance),
+      do: ended(instance, key, entry, Witness.fate(instance, entry.pid)),
+      else: :ok
   end
 
-  def run({:give_up, id, note}, instance, _choice, _mover) do
-    Holt.Crdt.put(instance.notes, id, %{note | owner: nil})
+  defp follow_up(:wake, instance, {:holt, id}, _entry, _mover) do
+    _ = Holt.DynamicSupervisor.restart_child(instance.name, id)
+    :ok
   end
 
-  def run({:delete, id, _note}, instance, _choice, _mover), do: delete(instance, id)
+  defp ended(_instance, _key, _entry, :hit), do: :ok
 
-  defp delete(instance, id), do: Holt.Crdt.delete(instance.notes, id)
-
-  defp replicated?(map), do: Holt.Crdt.await_replication(map) != {:error, :timeout}
-
-  defp names(nil), do: []
-
-  defp names(pid) do
-    for registry <- Instance.registries(),
-        key <- FromHorde.Registry.keys(registry, pid),
-        do: {registry, key}
+  # Horde's replica has lost the child, but its supervisor has it still.
+  defp ended(instance, {:horde, _} = key, entry, :running) do
+    if Board.in_charge(instance) == :holt, do: move(instance, key, entry, :twin)
+    if Record.get(instance, key) == entry, do: Record.delete(instance, key), else: :ok
   end
 
-  defp start(instance, id, note) do
+  defp ended(instance, key, %{spec: %{restart: :temporary}} = entry, {:crashed, reason}) do
+    Switch.log(
+      :warning,
+      "#{inspect(instance.name)}: the temporary child #{Switch.describe(entry)} has " <>
+        "exited during the switch with #{inspect(brief(reason))}, and is not restarted. " <>
+        "Start it again if you need it"
+    )
+
+    Record.delete(instance, key)
+  end
+
+  defp ended(instance, key, _entry, _fate), do: Record.delete(instance, key)
+
+  # The rest is in the child's crash report, and may hold its data.
+  defp brief(reason) when tuple_size(reason) > 0, do: brief(elem(reason, 0))
+  defp brief(%{__struct__: exception}), do: exception
+  defp brief(reason) when is_atom(reason), do: reason
+  defp brief(_other), do: :error
+
+  defp start(instance, key, entry) do
     Enum.each(Instance.registries(), &await_meta(Side.meta_map(&1)))
-    side = Board.in_charge(instance)
-    tries = if note.phase == :moving, do: @name_tries, else: 0
 
-    case start_child(side, instance.name, note, tries) do
-      :unknown ->
-        Holt.Crdt.put(instance.notes, id, %{note | owner: nil, phase: :moving})
+    if Board.discarded?(instance, key),
+      do: Record.delete(instance, key),
+      else: start(instance, key, entry, Board.in_charge(instance))
+  end
 
-      {result, taken?} ->
-        case Plan.after_start(note, side, result, taken?, System.monotonic_time(:millisecond)) do
-          :done -> delete(instance, id)
-          phase -> Holt.Crdt.put(instance.notes, id, %{note | phase: phase})
-        end
+  # A Horde that crashes during the start takes its mover along, so the movers are read first.
+  defp start(instance, key, entry, side) do
+    movers = Record.movers(instance)
+    tries = if entry.phase == :moving, do: @name_tries, else: 0
+
+    with {result, taken?} <- start_child(side, instance.name, entry, tries),
+         {:landed, pid} <-
+           Plan.after_start(entry, result, taken?, System.monotonic_time(:millisecond)) do
+      land(instance, Plan.landed(%{entry | starts: entry.starts + 1}, side, pid, movers))
+      Record.delete(instance, key)
+    else
+      :unknown -> Record.put(instance, key, Plan.orphan(entry))
+      :dropped -> Record.delete(instance, key)
+      failed -> Record.put(instance, key, %{entry | phase: failed})
     end
+  end
+
+  @doc "Runs the user's start of a child, and enters that child if a switch is under way."
+  @spec start_new(Instance.t() | nil, FromHorde.side(), map(), (() -> result)) :: result
+        when result: term()
+  def start_new(instance, side, spec, start) do
+    movers = if instance != nil and Record.open?(instance), do: Record.movers(instance), else: []
+    result = start.()
+
+    if movers != [] and is_tuple(result) and elem(result, 0) == :ok do
+      entry = Record.new_entry(Spec.portable(spec, Instance.registries()), side, nil, nil)
+      Side.attempt(:ok, fn -> land(instance, Plan.landed(entry, side, elem(result, 1), movers)) end)
+    end
+
+    result
+  end
+
+  # A node without a mover has only holt, or is stopping. holt forgets no child in either case.
+  defp land(_instance, %{side: :holt, owner: nil}), do: :ok
+
+  defp land(instance, entry) do
+    Record.put(instance, {:landed, entry.pid}, entry)
+    Witness.watch(instance, {:landed, entry.pid}, entry, entry.starts > 0)
   end
 
   # The successor may read what the child has saved in `terminate/2`.
@@ -97,18 +164,18 @@ defmodule Holt.FromHorde.Job do
     end
   end
 
-  defp start_child(side, name, note, tries) do
-    with {:returned, result} <- request(side, name, Map.put(note.spec, :id, nil)) do
+  defp start_child(side, name, entry, tries) do
+    with {:returned, result} <- request(side, name, Map.put(entry.spec, :id, nil)) do
       cond do
         result != :ignore and elem(result, 0) == :ok ->
           {result, false}
 
-        taken?(result, note.names) ->
+        taken?(result, name, entry.names) ->
           {result, true}
 
         tries > 0 and (result == :ignore or Plan.holder(result) != nil) ->
           Process.sleep(@name_ms)
-          start_child(side, name, note, tries - 1)
+          start_child(side, name, entry, tries - 1)
 
         true ->
           {result, false}
@@ -116,11 +183,22 @@ defmodule Holt.FromHorde.Job do
     end
   end
 
-  defp taken?(result, names) do
-    case Plan.holder(result) do
-      nil -> names != [] and Enum.all?(names, &is_pid(FromHorde.Registry.whereis_name(&1)))
-      pid -> Side.alive?(pid)
-    end
+  defp taken?(result, name, names) do
+    holders =
+      case Plan.holder(result) do
+        nil -> Enum.map(names, &FromHorde.Registry.whereis_name/1)
+        pid -> [pid]
+      end
+
+    holders != [] and Enum.all?(holders, &(is_pid(&1) and Side.alive?(&1) and stays?(&1, name)))
+  end
+
+  # A node with the bridge but no mover is stopping, and the holder may be a copy that ends with it.
+  defp stays?(holder, name) do
+    instance = Instance.get(name)
+
+    node(holder) not in Board.peers(instance) or
+      Enum.any?(Board.movers(instance), &(node(elem(&1, 0)) == node(holder)))
   end
 
   defp request(:holt, name, spec), do: {:returned, Side.start_child(:holt, name, spec)}

@@ -11,7 +11,7 @@ defmodule Holt.FromHorde.NameMover do
   # process, it may remove that of the successor instead.
   use GenServer
 
-  alias Holt.FromHorde.{Board, Instance, Plan, Side, Survey}
+  alias Holt.FromHorde.{Board, Instance, Pace, Plan, Side, Survey}
 
   @compile {:no_warn_undefined, Horde.Registry}
 
@@ -48,17 +48,20 @@ defmodule Holt.FromHorde.NameMover do
   defp move(%{name: registry} = instance, to, entries, children_moved?) do
     there = holders(Side.names(to, registry, node()))
     {copied, missing} = Enum.split_with(entries, &(holder(&1) in there))
-    Enum.each(missing, &copy(registry, to, &1, children_moved?))
+    copy = &if(Board.in_charge(instance) == to, do: copy(registry, to, &1, children_moved?))
+    if to == :horde, do: Pace.each(instance, missing, copy), else: Enum.each(missing, copy)
 
     if children_moved? and copied != [] do
       peers = Board.peers(instance)
       views = Map.values(Survey.ask(peers, {Side, :names, [to, registry, node()]}))
       seen = Enum.map(views, &holders/1)
 
-      for entry <- copied,
-          length(seen) == length(peers) and Enum.all?(seen, &(holder(entry) in &1)),
-          Board.in_charge(instance) == to,
-          do: release(registry, Side.other(to), entry)
+      everywhere? =
+        &(length(seen) == length(peers) and Enum.all?(seen, fn s -> holder(&1) in s end))
+
+      release = &if(Board.in_charge(instance) == to, do: release(registry, Side.other(to), &1))
+      entries = Enum.filter(copied, everywhere?)
+      if to == :holt, do: Pace.each(instance, entries, release), else: Enum.each(entries, release)
     end
   end
 

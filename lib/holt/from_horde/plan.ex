@@ -1,30 +1,30 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.FromHorde.Plan do
   @moduledoc false
-  # Decides how children move from one side to the other. It is pure.
+  # Decides what a node's mover does with the children on its node. It is pure.
   #
-  # A node's mover takes each of its own children through these steps:
+  # Before anything moves, each mover enters its children in `Holt.FromHorde.Record`, and it adds
+  # those that appear later. A child then goes through these steps:
   #
-  #     write a note and replicate it -> stop the child -> start it on the target -> delete the note
+  #     runs on the source -> moving: stop it, and start it on the target -> landed -> runs there
   #
-  # So at any moment the source, the note or the target has the specification. Horde replicates a
-  # new child late, so there the note stays, as `:landed`, until every node knows the child.
+  # A landed entry belongs to the mover of the child's new node, which finds the child's id. Entries
+  # stay until all children have arrived, since a move can still take down one that is on the
+  # target, and Horde can still forget it.
   #
-  # The loss of a node leaves two kinds of doubt:
+  # An entry is deleted only for a child that has ended: its side no longer lists it, although that
+  # side has run all along and no move has hit the child (see `Holt.FromHorde.Witness`). A mover
+  # ends with its node's Horde. So whatever Horde forgets is an orphan in the record, like the
+  # children of a lost node, and `Holt.FromHorde.Recovery` starts it.
   #
-  #   * Its notes do not say whether the child has started.
-  #   * The source may not have learnt that a child has left, and then fails it over. Horde may
-  #     also fail over one child twice.
-  #
-  # Neither side keeps an id that the other knows, so copies are recognised by their specification.
-  # That is sound only for a child that was the *sole* one with its specification, and a mover
-  # first leaves a *mark* for each of those. A child with the mark of a lost mover is a failover's
-  # copy: it is stopped, and its note is given up. One mover, the leader, takes all notes without an
-  # owner, and starts a sole child only if the target lacks it. It starts any other child
-  # regardless, because an extra copy does less harm than a lost child.
+  # A source may not have learnt that a child has left, and then fails it over. Horde may also fail
+  # over one child twice, or long after the switch. Neither side keeps an id that the other knows,
+  # so such copies are recognised by their specification. That is sound only for a child that was
+  # the *sole* one with its specification, and a mover first leaves a *mark* for each of those. A
+  # child with the mark of a lost mover is stopped, and its entry becomes an orphan.
 
   alias Holt.FromHorde
-  alias Holt.FromHorde.Spec
+  alias Holt.FromHorde.{Record, Spec}
 
   # A target that starts nothing must not take all children down.
   @failures_max 25
@@ -34,70 +34,216 @@ defmodule Holt.FromHorde.Plan do
   @retry_max_ms 5_000
   # A start also returns `:ignore` while a registry still shows the name of the predecessor.
   @ignores_max 5
-  # The time for a lost mover's last start to return, and for the target's own failover. Too short
-  # a time doubles a child, and never loses one.
-  @doubt_ms %{holt: 1_000, horde: 3_000}
 
+  @typedoc """
+  A child as its side lists it. `process` is known only on its own node:
+
+    * `:supervised` - it runs, or holt will start it again. Children of other nodes have this value.
+    * `:unlinked` - it lives, but is being stopped or has outlived its supervisor.
+    * `:dead` - it is restarting, or the listing is stale.
+  """
   @type child :: %{
-          id: term(),
+          key: {FromHorde.side(), id :: term()},
           pid: pid() | nil,
           node: node(),
           spec: Spec.t(),
           identity: binary(),
-          state: :settled | :waiting
-        }
-
-  @type phase ::
-          :moving
-          | {:landed, pid()}
-          | {:failed, reason :: term(), tries :: pos_integer(), retry_at :: integer()}
-
-  @type note :: %{
-          spec: Spec.t(),
-          identity: binary(),
-          names: [{atom(), term()}],
-          sole?: boolean(),
-          owner: pid() | nil,
-          phase: phase()
+          process: :supervised | :unlinked | :dead
         }
 
   @typedoc """
-  What a mover knows. `source`, `notes` and `target` are read in this order, in which a moving child
-  cannot be missed. `busy` has the ids that the mover's jobs work on, `doubted` the time from which
-  each note has had no owner, and `known` the landed children that each node's Horde has.
+  What a mover knows. `record`, `children` and `hit` are read in this order. So a child is listed if
+  it was started before its entry was written, and the exit of one that is missing is known.
+
+  `hit` has the processes that a move has taken down, `busy` the keys that the mover's jobs work on,
+  and `matched` and `doubted` are for `Holt.FromHorde.Recovery`.
   """
   @type view :: %{
           to: FromHorde.side(),
           now: integer(),
           me: pid(),
           movers: [pid()],
-          source: [child()],
-          notes: %{term() => note()},
-          target: [child()],
+          record: Record.t(),
+          children: %{Record.key() => child()},
+          hit: MapSet.t(pid()),
           marks: %{binary() => pid()},
-          busy: [term()],
-          doubted: %{term() => integer()},
-          known: %{node() => [pid()]}
+          matched: MapSet.t(Record.key()),
+          busy: [Record.key()],
+          doubted: %{Record.key() => integer()}
         }
 
-  @type job ::
-          {:move, child(), :sole | :twin | :copy}
-          | {:start | :keep | :give_up | :delete, id :: term(), note()}
+  @typedoc "A change of the record, which the mover makes at once."
+  @type write ::
+          {:put, Record.key(), Record.entry()}
+          | {:delete, Record.key()}
+          | {:match, orphan :: Record.key(), found :: Record.key()}
 
-  @doc "Returns the jobs for the mover's own children."
-  @spec moves(view()) :: [job()]
-  def moves(view) do
-    {present, lost} = Enum.split_with(view.source, &present?(&1.node, view))
-    counts = Enum.frequencies_by(present ++ Map.values(view.notes) ++ view.target, & &1.identity)
+  @type job ::
+          {:move, Record.key(), :sole | :twin | :copy}
+          | {:start | :end | :wake, Record.key(), Record.entry()}
+
+  ## Keeping the record
+
+  @doc """
+  Returns the writes that bring the record in line with the children of the mover's node. New
+  entries are `:found`, except for those that are `:present` before the switch.
+  """
+  @spec updates(view(), :present | :found) :: [write()]
+  def updates(view, arrival) do
+    bindings = bindings(view)
+    view = apply_writes(view, bindings)
+
+    bindings ++
+      Enum.flat_map(not_landing(view), &enter(&1, view.record[&1.key], view, arrival)) ++
+      for {key, entry} <- own(view), lost?(key, entry, view), do: {:put, key, orphan(entry)}
+  end
+
+  @spec apply_writes(view(), [write()]) :: view()
+  def apply_writes(view, writes) do
+    Enum.reduce(writes, view, fn
+      {:put, key, entry}, view -> put_in(view.record[key], entry)
+      {:delete, key}, view -> %{view | record: Map.delete(view.record, key)}
+      {:match, key, found}, view -> match(apply_writes(view, [{:delete, key}]), found)
+    end)
+  end
+
+  defp match(view, found), do: %{view | matched: MapSet.put(view.matched, found)}
+
+  @spec orphan(Record.entry()) :: Record.entry()
+  def orphan(entry), do: %{entry | owner: nil, phase: :moving}
+
+  # A landed child may have restarted already. It is then known only by its specification, so its
+  # entry waits while another child with that specification is about to land.
+  defp bindings(view) do
+    landed =
+      for {{:landed, pid}, %{phase: :runs}} = landing <- view.record,
+          node(pid) == node(view.me) and elem(landing, 0) not in view.busy,
+          do: landing
+
+    by_pid = Map.new(local_children(view), &{&1.pid, &1})
+    {same, restarted} = Enum.split_with(landed, fn {_, entry} -> by_pid[entry.pid] end)
+    moving = moving(view)
+    restarted = for {_, e} = l <- restarted, e.owner == view.me, e.identity not in moving, do: l
+    unexplained = Enum.group_by(unexplained(view), &{elem(&1.key, 0), &1.identity})
+
+    successors =
+      for {alike, landings} <- Enum.group_by(restarted, fn {_, e} -> {e.side, e.identity} end),
+          pair <- Enum.zip(landings, Map.get(unexplained, alike, [])),
+          do: pair
+
+    for {{key, entry}, child} <- Enum.map(same, &{&1, by_pid[elem(&1, 1).pid]}) ++ successors,
+        entry.owner == view.me or child.process == :supervised,
+        write <- bind(entry, child, view) ++ [{:delete, key}],
+        do: write
+  end
+
+  defp unexplained(view) do
+    for %{process: :supervised} = child <- local_children(view),
+        not is_map_key(view.record, {:landed, child.pid}),
+        view.record[child.key] == nil or unmatched?(view.record[child.key], view),
+        do: child
+  end
+
+  # After a reversal, the child may be on the move again under its own key. And a start function may
+  # have returned another child's process.
+  defp bind(entry, child, view) do
+    if child.key in view.busy or child.identity != entry.identity,
+      do: [],
+      else: [{:put, child.key, %{entry | pid: child.pid, owner: view.me, sole?: false}}]
+  end
+
+  @doc "Returns whether an entry's child has appeared by itself, and no orphan explains that yet."
+  @spec unmatched?(Record.entry(), view()) :: boolean()
+  def unmatched?(entry, view), do: entry.found != nil and entry.found not in view.matched
+
+  # A new child of the target may be one whose landed entry is about to come.
+  defp not_landing(view) do
+    moving = moving(view)
+
+    Enum.reject(local_children(view), fn %{key: {side, _} = key} = child ->
+      side == view.to and child.identity in moving and not is_map_key(view.record, key)
+    end)
+  end
+
+  defp moving(view) do
+    for {_key, %{phase: :moving} = entry} <- view.record,
+        entry.owner in view.movers,
+        into: MapSet.new(),
+        do: entry.identity
+  end
+
+  defp enter(%{process: :dead}, _entry, _view, _arrival), do: []
+
+  defp enter(%{key: {side, _}} = child, nil, view, arrival) do
+    entry = Record.new_entry(child.spec, side, child.pid, view.me)
+    [{:put, child.key, %{entry | found: if(arrival == :found, do: child.key)}}]
+  end
+
+  defp enter(child, entry, view, _arrival) do
+    taken = %{entry | owner: view.me, phase: :runs, pid: child.pid}
+
+    cond do
+      child.key in view.busy or child.process == :unlinked or taken == entry -> []
+      entry.phase == :runs -> [{:put, child.key, taken}]
+      entry.owner in view.movers -> []
+      # The request to stop it may have outlived the job.
+      true -> [{:put, child.key, %{taken | doomed: entry.pid}}]
+    end
+  end
+
+  # A job that leaves its entry moving has crashed, or has stopped waiting for Horde.
+  defp lost?(_key, %{phase: :moving}, _view), do: true
+
+  defp lost?(key, %{phase: :runs} = entry, view) do
+    case view.children[key] do
+      nil -> entry.pid in view.hit or (entry.doomed != nil and entry.doomed == entry.pid)
+      child -> child.node != node(view.me)
+    end
+  end
+
+  defp lost?(_key, _failed, _view), do: false
+
+  defp own(view) do
+    moving = moving(view)
+
+    for {key, entry} <- view.record,
+        entry.owner == view.me and key not in view.busy,
+        not (elem(key, 0) == :landed and entry.phase == :runs and entry.identity in moving),
+        do: {key, entry}
+  end
+
+  defp local_children(view),
+    do: for({_, child} <- view.children, child.node == node(view.me), do: child)
+
+  ## Jobs
+
+  @doc "Returns the jobs for the mover's own entries. The view must include its `updates/2`."
+  @spec jobs(view()) :: [job()]
+  def jobs(view) do
+    follow_ups =
+      for {key, entry} <- own(view), step = step(key, entry, view), do: {step, key, entry}
+
+    follow_ups ++ moves(view)
+  end
+
+  defp step(_key, %{phase: {:failed, _, _, at}}, view), do: if(view.now >= at, do: :start)
+  defp step(key, %{phase: :runs}, view), do: if(view.children[key] == nil, do: :end)
+
+  defp moves(view) do
+    {present, lost} =
+      view.children
+      |> Map.values()
+      |> Enum.split_with(&(elem(&1.key, 0) == view.to or present?(&1.node, view)))
+
+    unrecorded = Enum.reject(present, &is_map_key(view.record, &1.key))
+    counts = Enum.frequencies_by(unrecorded ++ Map.values(view.record), & &1.identity)
     stale = MapSet.new(lost, & &1.identity)
 
-    for child <- present,
-        child.node == node(view.me),
-        child.id not in view.busy and not is_map_key(view.notes, child.id) do
+    for {key, %{phase: :runs} = entry} <- own(view), entry.side != view.to, view.children[key] do
       cond do
-        copy?(child, stale, view) -> {:move, child, :copy}
-        counts[child.identity] == 1 -> {:move, child, :sole}
-        true -> {:move, child, :twin}
+        copy?(entry, stale, view) -> {:move, key, :copy}
+        counts[entry.identity] == 1 -> {:move, key, :sole}
+        true -> {:move, key, :twin}
       end
     end
   end
@@ -110,13 +256,68 @@ defmodule Holt.FromHorde.Plan do
     end
   end
 
-  @doc "Returns the identities that the mover has to mark before it begins these moves."
+  @doc "Returns the identities that the mover has to mark before it begins these jobs."
   @spec to_mark([job()], view()) :: [binary()]
-  def to_mark(moves, view) do
-    for {:move, %{identity: identity}, :sole} <- moves,
+  def to_mark(jobs, view) do
+    for {:move, key, :sole} <- jobs,
+        %{identity: identity} = view.record[key],
         view.marks[identity] != view.me,
         do: identity
   end
+
+  @doc "Returns the jobs that end the backoff or quarantine into which moves may have put children."
+  @spec wake_ups(view()) :: [job()]
+  def wake_ups(view) do
+    for {{:holt, _} = key, %{phase: :runs, pid: nil} = entry} <- own(view), do: {:wake, key, entry}
+  end
+
+  @spec present?(node(), view()) :: boolean()
+  def present?(node, view), do: Enum.any?(view.movers, &(node(&1) == node))
+
+  ## Progress
+
+  @doc """
+  Returns the keys of the children that have yet to arrive, as far as this mover counts them: its
+  own, those that no mover has, and the moved ones that its replica of the target lacks.
+  """
+  @spec left(view()) :: [Record.key()]
+  def left(view) do
+    # holt still owes a lost node's children a failover.
+    unrecorded =
+      for {{side, _} = key, child} <- view.children,
+          side != view.to and not is_map_key(view.record, key) and child.process != :dead,
+          child.node == node(view.me) or (side == :holt and not present?(child.node, view)),
+          do: key
+
+    unrecorded ++ for {key, entry} <- view.record, left?(key, entry, view), do: key
+  end
+
+  defp left?(key, entry, view) do
+    cond do
+      entry.owner not in view.movers -> true
+      not on_target?(entry, view) -> entry.owner == view.me
+      entry.owner == view.me and entry.pid in view.hit -> true
+      true -> entry.starts > 0 and view.children[key] == nil
+    end
+  end
+
+  defp on_target?(entry, view), do: entry.phase == :runs and entry.side == view.to
+
+  @doc "Returns whether only orphans are left, and children that cannot start."
+  @spec settled?(view()) :: boolean()
+  def settled?(view) do
+    Enum.all?(left(view), fn key ->
+      case view.record[key] do
+        nil -> view.children[key].node != node(view.me)
+        entry -> entry.owner not in view.movers or failed?(entry)
+      end
+    end)
+  end
+
+  @doc "Returns whether every child in the record runs on the target, and none is left."
+  @spec arrived?(view()) :: boolean()
+  def arrived?(view),
+    do: left(view) == [] and Enum.all?(Map.values(view.record), &on_target?(&1, view))
 
   @doc "Returns whether so many of the mover's children fail to start that it stops no more."
   @spec paused?(failed :: non_neg_integer()) :: boolean()
@@ -130,120 +331,36 @@ defmodule Holt.FromHorde.Plan do
   def pause_ms(since, now, least),
     do: (@pause_factor * (now - since)) |> min(@pause_max_ms) |> max(least)
 
-  @spec failed?(note() | nil) :: boolean()
-  def failed?(note), do: match?(%{phase: {:failed, _, _, _}}, note)
+  @spec failed?(Record.entry() | nil) :: boolean()
+  def failed?(entry), do: match?(%{phase: {:failed, _, _, _}}, entry)
 
-  @doc "Returns whether all of the mover's children have arrived, or cannot start."
-  @spec settled?(view()) :: boolean()
-  def settled?(view) do
-    Enum.all?(view.source, &(&1.node != node(view.me))) and
-      Enum.all?(Map.values(view.notes), &(&1.owner != view.me or failed?(&1)))
-  end
-
-  @doc "Returns the jobs for the mover's own notes, and for those that have no owner."
-  @spec follow_ups(view()) :: [job()]
-  def follow_ups(view) do
-    own =
-      for {id, note} <- view.notes,
-          note.owner == view.me and id not in view.busy,
-          step = step(note, view),
-          do: {step, id, note}
-
-    own ++ recoveries(view)
-  end
-
-  # Its job has crashed, or has stopped waiting for Horde.
-  defp step(%{phase: :moving}, _view), do: :give_up
-  defp step(%{phase: {:failed, _, _, at}}, view), do: if(view.now >= at, do: :start)
-
-  defp step(%{phase: {:landed, pid}}, view) do
-    nodes = Enum.map(view.movers, &node/1)
-
-    cond do
-      node(pid) not in nodes -> :give_up
-      not is_map_key(view.known, node(pid)) -> nil
-      # It has ended, restarted or moved again.
-      pid not in view.known[node(pid)] -> :delete
-      Enum.all?(nodes, &(pid in Map.get(view.known, &1, []))) -> :delete
-      true -> nil
-    end
-  end
-
-  @doc "Returns the view's `doubted` for its notes."
-  @spec doubted(view()) :: %{term() => integer()}
-  def doubted(view) do
-    for {id, note} <- view.notes,
-        note.owner not in view.movers,
-        into: %{},
-        do: {id, Map.get(view.doubted, id, view.now)}
-  end
-
-  defp recoveries(view) do
-    due =
-      for {id, since} <- doubted(view),
-          view.me == Enum.min_by(view.movers, &node/1),
-          id not in view.busy and view.now - since >= @doubt_ms[view.to],
-          do: {id, view.notes[id]}
-
-    # Of two notes for one sole child, the second waits for the result of the first.
-    for {id, note} <-
-          Enum.uniq_by(due, fn {id, note} -> if note.sole?, do: note.identity, else: id end),
-        step = recovery(note, view),
-        do: {step, id, note}
-  end
-
-  defp recovery(note, view) do
-    case note.phase do
-      {:landed, pid} -> if present?(node(pid), view), do: :keep, else: restart(note, view)
-      _other -> restart(note, view)
-    end
-  end
-
-  defp restart(%{sole?: false}, _view), do: :start
-
-  defp restart(%{identity: identity}, view) do
-    # holt fails over the children of a lost node. Horde may not, and then keeps their records.
-    copies =
-      for %{identity: ^identity} = child <- view.target,
-          view.to == :holt or present?(child.node, view),
-          do: child
-
-    under_way? =
-      Enum.any?(view.notes, fn {id, note} ->
-        note.identity == identity and (note.owner in view.movers or id in view.busy)
-      end)
-
-    cond do
-      under_way? -> nil
-      Enum.any?(copies, &(&1.state == :settled)) -> :delete
-      copies == [] -> :start
-      true -> nil
-    end
-  end
-
-  defp present?(node, view), do: Enum.any?(view.movers, &(node(&1) == node))
+  ## Starts
 
   @doc """
-  Returns the next phase of a note after a start on `side`, or `:done`.
+  Returns what becomes of an entry after a start.
 
   `taken?` says that the start was refused, and that a living process has the child's name.
   """
-  @spec after_start(note(), FromHorde.side(), term(), taken? :: boolean(), now :: integer()) ::
-          phase() | :done
-  def after_start(note, side, result, taken?, now) do
-    tries = tries(note.phase) + 1
+  @spec after_start(Record.entry(), result :: term(), taken? :: boolean(), now :: integer()) ::
+          {:landed, pid()} | :dropped | Record.phase()
+  def after_start(entry, result, taken?, now) do
+    tries = tries(entry.phase) + 1
 
     case result do
-      {:ok, pid} -> started(side, pid)
-      {:ok, pid, _info} -> started(side, pid)
-      _refused when taken? -> :done
-      :ignore when tries >= @ignores_max -> :done
+      {:ok, pid} -> {:landed, pid}
+      {:ok, pid, _info} -> {:landed, pid}
+      _refused when taken? -> :dropped
+      :ignore when tries >= @ignores_max -> :dropped
       refused -> {:failed, refused, tries, now + min(@retry_ms * 2 ** min(tries, 9), @retry_max_ms)}
     end
   end
 
-  defp started(:holt, _pid), do: :done
-  defp started(:horde, pid), do: {:landed, pid}
+  @doc "Returns the entry of a child that has started, for the mover of its node."
+  @spec landed(Record.entry(), FromHorde.side(), pid(), movers :: [pid()]) :: Record.entry()
+  def landed(entry, side, pid, movers) do
+    owner = Enum.find(movers, &(node(&1) == node(pid)))
+    %{entry | side: side, pid: pid, owner: owner, phase: :runs}
+  end
 
   defp tries({:failed, _, tries, _}), do: tries
   defp tries(_phase), do: 0

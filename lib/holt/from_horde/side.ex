@@ -4,16 +4,20 @@ defmodule Holt.FromHorde.Side do
   # Reads Horde and holt in one way. Only this module relies on what they do not document:
   #
   #   * Horde's process `Name.Supervisor`, the records in `Name.Crdt`, and the table of metadata.
+  #   * Its process `Name.ProcessesSupervisor`, with its restart limit and its stop by id.
   #   * The names of holt's replica process and metadata map, and a child's extra keys.
 
   alias Holt.FromHorde
-  alias Holt.FromHorde.{Board, Instance, Plan, Spec}
+  alias Holt.FromHorde.{Board, Instance, Plan, Record, Spec}
 
-  @compile {:no_warn_undefined, [DeltaCrdt, Horde.DynamicSupervisor, Horde.Registry]}
+  @compile {:no_warn_undefined, [DeltaCrdt, Horde.DynamicSupervisor]}
+  @compile {:no_warn_undefined, [Horde.ProcessesSupervisor, Horde.Registry]}
 
   # Horde's replica answers late while it merges thousands of changes.
   @read_ms 30_000
   @alive_ms 5_000
+  # Horde keeps a list of the restarts in its period, so the period is short.
+  @no_limit %{max_restarts: 1_000_000_000, max_seconds: 1}
 
   @spec other(FromHorde.side()) :: FromHorde.side()
   def other(:holt), do: :horde
@@ -79,10 +83,13 @@ defmodule Holt.FromHorde.Side do
   @spec children(FromHorde.side(), Instance.t()) :: [Plan.child()]
   def children(:horde, instance) do
     registries = Instance.registries()
+    records = horde_records(instance)
+    linked = links(Process.whereis(processes(instance)))
 
-    for {{:process, id}, {{_, node}, spec, pid}} <- horde_records(instance),
-        node != node() or Process.alive?(pid),
-        do: child(id, pid, node, :settled, Spec.portable(spec, registries))
+    for {{:process, id}, {{_, node}, spec, pid}} <- records do
+      process = if node == node(), do: horde_process(pid, linked), else: :supervised
+      child({:horde, id}, pid, node, process, Spec.portable(spec, registries))
+    end
   end
 
   def children(:holt, instance) do
@@ -91,65 +98,124 @@ defmodule Holt.FromHorde.Side do
     for listed <- Holt.DynamicSupervisor.list_children(instance.name) do
       spec = Map.take(listed, [:start, :restart, :shutdown, :type, :modules])
       pid = if is_pid(listed.pid), do: listed.pid
-      child(listed.id, pid, listed.node, holt_state(listed), Spec.portable(spec, registries))
+      dead? = pid != nil and node(pid) == node() and not Process.alive?(pid)
+      process = if dead?, do: :dead, else: :supervised
+      child({:holt, listed.id}, pid, listed.node, process, Spec.portable(spec, registries))
     end
   end
 
-  defp child(id, pid, node, state, spec) do
-    %{id: id, pid: pid, node: node, state: state, spec: spec, identity: Spec.identity(spec)}
+  defp child(key, pid, node, process, spec) do
+    %{key: key, pid: pid, node: node, process: process, spec: spec, identity: Spec.identity(spec)}
   end
 
-  # A child that is restarting or waiting may still be dropped, if its start returns `:ignore`.
-  defp holt_state(%{state: state}) when state in [:running, :quarantined], do: :settled
-  defp holt_state(_listed), do: :waiting
+  defp links(supervisor) do
+    case supervisor && Process.info(supervisor, :links) do
+      {:links, pids} -> MapSet.new(pids)
+      nil -> MapSet.new()
+    end
+  end
 
-  @doc "Returns a child's whole specification, with the keys that only a strategy reads."
-  @spec full_spec(FromHorde.side(), atom(), Plan.child()) :: Spec.t()
-  def full_spec(:horde, _name, child), do: child.spec
+  # The record may be that of an earlier node with this name.
+  defp horde_process(pid, linked) do
+    cond do
+      node(pid) != node() or not attempt(false, fn -> Process.alive?(pid) end) -> :dead
+      pid in linked -> :supervised
+      true -> :unlinked
+    end
+  end
 
-  def full_spec(:holt, name, child) do
-    case :holt_nif.child_get(name, child.id) do
+  @doc "Adds the keys that only a strategy reads to a listed specification."
+  @spec full_spec(atom(), Record.key(), Spec.t()) :: Spec.t()
+  def full_spec(name, {:holt, id}, spec) do
+    case :holt_nif.child_get(name, id) do
       {_, record, _, _, _, _, _} ->
         {_state, decoded} = :holt_child.decode(record)
-        Map.merge(:holt_extra_keys.read(decoded), child.spec)
+        Map.merge(:holt_extra_keys.read(decoded), spec)
 
       _gone ->
-        child.spec
+        spec
     end
   end
 
-  @doc """
-  Stops and removes a child. The result is `:unknown` if Horde has crashed meanwhile.
+  def full_spec(_name, _key, spec), do: spec
 
-  Horde 0.8 crashes if a child exits while the request to stop it waits in Horde's mailbox. So the
-  requests wait for the instance's stopper instead, which passes on those of living children.
+  @doc """
+  Stops and removes a child of this node, if `announce` agrees. That function gets the child's
+  process just before the stop. The result is `:unknown` if Horde has crashed meanwhile.
+
+  Horde stops one child at a time, so the requests wait for their turn in the instance's stopper.
   """
-  @spec stop_child(FromHorde.side(), Instance.t(), Plan.child()) ::
-          :ok | :unknown | {:error, term()}
-  def stop_child(:holt, instance, child) do
-    Holt.DynamicSupervisor.terminate_child(instance.name, child.id)
+  @spec stop_child(Instance.t(), Record.key(), announce :: (pid() | nil -> true | nil)) ::
+          :ok | :unknown | {:error, term()} | nil
+  def stop_child(instance, {:holt, id} = key, announce) do
+    announce.(recorded_pid(instance, key)) &&
+      Holt.DynamicSupervisor.terminate_child(instance.name, id)
   end
 
-  def stop_child(:horde, instance, %{pid: pid}) do
+  def stop_child(instance, {:horde, id} = key, announce) do
     stop = fn ->
-      if Process.alive?(pid),
-        do: Horde.DynamicSupervisor.terminate_child(instance.name, pid),
-        else: {:error, :not_found}
+      announce.(horde_pid(instance, id) || recorded_pid(instance, key)) && stop(instance, id)
     end
 
     Agent.get(instance.stopper, fn _ -> attempt(:unknown, stop) end, :infinity)
   end
 
+  defp recorded_pid(instance, key), do: Record.get(instance, key)[:pid]
+
+  # A stop by pid would miss a child that keeps restarting, block Horde's other callers during a
+  # slow `terminate/2`, and crash Horde 0.8 if the child ends meanwhile. So it comes second, and only
+  # removes the record. The call before it lets Horde note the child's last restart.
+  defp stop(instance, id) do
+    with :ok <- Horde.ProcessesSupervisor.terminate_child_by_id(processes(instance), id) do
+      _ = GenServer.call(instance.name, :members, :infinity)
+      pid = horde_pid(instance, id)
+      _ = pid && Horde.DynamicSupervisor.terminate_child(instance.name, pid)
+      :ok
+    end
+  end
+
+  defp horde_pid(instance, id) do
+    case DeltaCrdt.get(crdt(instance), {:process, id}, :infinity) do
+      {{_, node}, _spec, pid} when node == node() -> pid
+      _gone -> nil
+    end
+  end
+
+  @doc "Waits until Horde's supervisor answers, and returns false if it exits instead."
+  @spec horde_runs?(Instance.t()) :: boolean()
+  def horde_runs?(instance),
+    do:
+      attempt(false, fn ->
+        match?({:ok, _}, :sys.statistics(processes(instance), :get, :infinity))
+      end)
+
+  @doc """
+  Restores or lifts Horde's restart limit. It does not wait: a busy supervisor still takes the change
+  before any later exit.
+  """
+  @spec limit_restarts(Instance.t(), limit? :: boolean()) :: :ok
+  def limit_restarts(instance, limit?) do
+    limit = if limit?, do: Map.take(instance.flags, Map.keys(@no_limit)), else: @no_limit
+    change = &%{&1 | max_restarts: limit.max_restarts, max_seconds: limit.max_seconds, restarts: []}
+    _ = attempt(nil, fn -> :sys.replace_state(processes(instance), change, 0) end)
+    :ok
+  end
+
+  @doc "Returns the length of the longest mailbox of Horde's replicas on this node."
+  @spec backlog() :: non_neg_integer()
+  def backlog do
+    lengths =
+      for instance <- Instance.all(),
+          pid = Process.whereis(crdt(instance)),
+          {:message_queue_len, length} <- [Process.info(pid, :message_queue_len)],
+          do: length
+
+    Enum.max([0 | lengths])
+  end
+
   @spec start_child(FromHorde.side(), atom(), map()) :: DynamicSupervisor.on_start_child()
   def start_child(side, name, spec) do
     module(side, :supervisor).start_child(name, Spec.translate(spec, side, Instance.registries()))
-  end
-
-  @doc "Returns those of the processes that Horde on this node knows as children."
-  @spec known_children(atom(), [pid()]) :: [pid()]
-  def known_children(name, pids) do
-    known = for {{:process, _}, {_, _, pid}} <- horde_records(Instance.get(name)), do: pid
-    pids -- pids -- known
   end
 
   @doc "Returns whether Horde's state has the layout that this module reads."
@@ -160,7 +226,13 @@ defmodule Holt.FromHorde.Side do
 
   def known_layout?(%{kind: :supervisor} = instance) do
     Process.whereis(crdt(instance)) != nil and function_exported?(DeltaCrdt, :to_map, 2) and
-      Enum.all?(horde_records(instance), &known_record?/1)
+      known_supervisor?(instance) and Enum.all?(horde_records(instance), &known_record?/1)
+  end
+
+  defp known_supervisor?(instance) do
+    Process.whereis(processes(instance)) != nil and
+      function_exported?(Horde.ProcessesSupervisor, :terminate_child_by_id, 2) and
+      match?(%{max_restarts: _, max_seconds: _, restarts: _}, struct(Horde.ProcessesSupervisor))
   end
 
   defp known_record?({{:process, _}, {{_, _}, %{start: {_, _, _}}, pid}}), do: is_pid(pid)
@@ -171,6 +243,7 @@ defmodule Holt.FromHorde.Side do
 
   defp horde_records(instance), do: DeltaCrdt.to_map(crdt(instance), @read_ms)
   defp crdt(instance), do: :"#{instance.name}.Crdt"
+  defp processes(instance), do: :"#{instance.name}.ProcessesSupervisor"
 
   ## Names and metadata
 

@@ -4,7 +4,7 @@ defmodule Holt.FromHorde.Survey do
   # Asks the connected nodes what they run, and what stands against a switch.
 
   alias Holt.FromHorde
-  alias Holt.FromHorde.{Board, ChildMover, Instance, NameMover, Rules, Side}
+  alias Holt.FromHorde.{Board, ChildMover, Instance, NameMover, Record, Rules, Side}
 
   @compile {:no_warn_undefined, Horde.Cluster}
 
@@ -38,17 +38,20 @@ defmodule Holt.FromHorde.Survey do
     end)
   end
 
-  @doc "Returns this node's choice, what it has yet to move, and its children that cannot start."
-  @spec progress() :: %{choice: Board.choice(), left: non_neg_integer(), stuck: [map()]}
+  @doc """
+  Returns this node's choice, what it has yet to move, its children that cannot start, and whether
+  it still keeps a record.
+  """
+  @spec progress() ::
+          %{choice: Board.choice(), left: non_neg_integer(), stuck: [map()], recording?: boolean()}
   def progress do
     choice = Board.choice()
     to = Board.side(choice)
     names = for registry <- Instance.all(:registry), do: length(NameMover.left(registry, to))
-
-    {children, stuck} =
-      Enum.unzip(Enum.map(Instance.all(:supervisor), &ChildMover.progress(&1, to)))
-
-    %{choice: choice, left: Enum.sum(names ++ children), stuck: Enum.concat(stuck)}
+    reports = Enum.map(Instance.all(:supervisor), &ChildMover.progress(&1, choice))
+    {children, stuck, recording} = :lists.unzip3(reports)
+    left = Enum.sum(names ++ children)
+    %{choice: choice, left: left, stuck: Enum.concat(stuck), recording?: Enum.any?(recording)}
   end
 
   @doc "Collects the findings of the nodes with the bridge."
@@ -97,14 +100,23 @@ defmodule Holt.FromHorde.Survey do
   defp causes(instance, members, to) do
     strangers = Board.peers(instance) -- Enum.map(members, &elem(&1, 1))
     renamed = Enum.reject(members, &(elem(&1, 0) == instance.name))
+    # This also refuses a switch that is called on one of those nodes.
+    older = if instance.kind == :supervisor, do: older_nodes(instance), else: []
 
     cond do
+      older != [] -> [{:older_holt, older}]
       not Side.known_layout?(instance) -> [{:unknown_layout, horde_version()}]
       renamed != [] -> [{:members_with_other_names, renamed}]
       strangers != [] -> [{:not_members_in_horde, strangers}]
       to == :holt -> Enum.take(unfit(instance), 10)
       true -> []
     end
+  end
+
+  # A node that is starting has the board a moment before the record.
+  defp older_nodes(instance) do
+    answers = ask(Board.peers(instance) -- Record.nodes(instance), {:code, :which, [Record]})
+    for {node, :non_existing} <- answers, do: node
   end
 
   defp unfit(%{kind: :registry, name: registry}) do
@@ -118,7 +130,8 @@ defmodule Holt.FromHorde.Survey do
   defp unfit(%{kind: :supervisor, flags: flags} = instance) do
     too_large =
       for child <- Side.children(:horde, instance),
-          child.node == node() and :erlang.external_size(child.spec) > @value_bytes_max,
+          child.node == node() and child.process != :dead,
+          :erlang.external_size(child.spec) > @value_bytes_max,
           do: {:spec_too_large, child.pid}
 
     # holt would apply them, and the children would not start.

@@ -5,7 +5,7 @@ defmodule Holt.FromHorde.Switch do
   # switch goes on without the node that began it.
 
   alias Holt.FromHorde
-  alias Holt.FromHorde.{Board, Instance, Plan, Rules, Side, Survey}
+  alias Holt.FromHorde.{Board, ChildMover, Instance, Plan, Record, Rules, Side, Survey}
 
   @compile {:no_warn_undefined, Horde.Registry}
 
@@ -16,6 +16,7 @@ defmodule Holt.FromHorde.Switch do
   # Longer than Horde takes to replicate a write.
   @meta_ms 1_000
   @copy_ms 60_000
+  @prepare_ms 30_000
 
   @doc "Puts a side in charge, unless that is refused. `meta` is as for `Rules.meta_changes/3`."
   @spec begin(FromHorde.side(), meta :: :mirror | :overwrite, ignored :: [node()]) ::
@@ -30,10 +31,17 @@ defmodule Holt.FromHorde.Switch do
            do: announce(nodes, former)
     else
       with :ok <- Rules.permit(to, roles, Survey.findings(to, nodes), ignored),
-           :ok <- copy_meta(nodes, to, meta) do
+           :ok <- copy_meta(nodes, to, meta),
+           :ok <- prepare(nodes, to) do
         announce(nodes, Board.next(former, to))
       end
     end
+  end
+
+  defp prepare(nodes, to) do
+    answers = Survey.ask(nodes, {ChildMover, :prepare, [to]}, @prepare_ms)
+    failed = Enum.reject(nodes, &answers[&1])
+    if failed == [], do: :ok, else: {:error, {:unreachable, failed}}
   end
 
   defp announce(nodes, choice) do
@@ -86,10 +94,13 @@ defmodule Holt.FromHorde.Switch do
     choice = Board.latest([Board.choice() | Enum.map(reports, & &1.choice)])
     # A node that has yet to learn the choice has counted the wrong side.
     behind = for {node, report} <- answers, report.choice != choice, do: node
+    left = Enum.sum(for report <- reports, report.choice == choice, do: report.left)
+    # The switch has not finished until Horde has its restart limit back.
+    closing = if Enum.any?(reports, & &1[:recording?]), do: 1, else: 0
 
     %{
       in_charge: Board.side(choice),
-      left: Enum.sum(for report <- reports, report.choice == choice, do: report.left),
+      left: max(left, closing),
       cannot_start: reports |> Enum.flat_map(& &1.stuck) |> Enum.uniq_by(& &1.id),
       without_bridge: Rules.having(roles, [:horde, :holt]),
       unreachable:
@@ -140,6 +151,13 @@ defmodule Holt.FromHorde.Switch do
     )
 
     %{wait | log_at: now + @log_ms}
+  end
+
+  @doc "Names a child for the log. Its start arguments may hold secrets."
+  @spec describe(Record.entry()) :: String.t()
+  def describe(%{spec: %{start: {module, function, arguments}}} = entry) do
+    name = if entry.names == [], do: entry.pid, else: elem(hd(entry.names), 1)
+    "#{inspect(name, limit: 10)} (#{Exception.format_mfa(module, function, length(arguments))})"
   end
 
   @spec log(:logger.level(), String.t()) :: :ok

@@ -134,11 +134,12 @@ defmodule Holt.FromHordeTest do
       {:ok, pid} = Side.start_child(:holt, Listed, spec)
 
       instance = Instance.new(Listed, :supervisor, %{})
-      assert [%{pid: ^pid, state: :settled} = child] = Side.children(:holt, instance)
+      assert [%{pid: ^pid, process: :supervised} = child] = Side.children(:holt, instance)
 
       assert child.identity == Spec.identity(Spec.portable(spec, []))
-      assert Side.full_spec(:holt, Listed, child) == Map.delete(spec, :id)
-      assert Side.stop_child(:holt, instance, child) == :ok
+      assert Side.full_spec(Listed, child.key, child.spec) == Map.delete(spec, :id)
+      start_supervised!({Holt.Crdt, name: instance.record})
+      assert Side.stop_child(instance, child.key, fn _pid -> true end) == :ok
     end
   end
 

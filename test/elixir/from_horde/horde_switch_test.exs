@@ -40,6 +40,99 @@ defmodule Holt.HordeSwitchTest do
     end
   end
 
+  test "children that call, monitor and link to each other move there and back" do
+    keys = for kind <- [:own, :caller, :monitor, :link], n <- 1..20, do: {kind, n}
+    %{nodes: nodes} = hotel = start(FromHorde, keys: keys)
+    for node <- nodes, do: Lab.set(node, :save_ms, 20)
+    hordes = fn -> Enum.map(nodes, &Test.call(&1, Process, :whereis, [Hotel.Rooms])) end
+    before = hordes.()
+
+    for to <- [:holt, :horde] do
+      assert try_switch(hd(nodes), to: to, timeout: 300_000) == :ok
+      assert Enum.sort(Enum.map(Lab.alive(nodes), &elem(&1, 0))) == Enum.sort(keys)
+      whole(hotel)
+    end
+
+    assert hordes.() == before
+
+    for node <- nodes do
+      state = Test.call(node, :sys, :get_state, [Hotel.Rooms.ProcessesSupervisor])
+      assert %{max_restarts: 3, max_seconds: 5} = state
+    end
+  end
+
+  for to <- [:holt, :horde], count <- [1, 3] do
+    test "a switch to #{to} survives a kill of Horde's supervisor on one of #{count} nodes" do
+      keys = for(kind <- [:own, :given, :temporary], n <- 1..20, do: {kind, n})
+      keys = if unquote(count) == 1, do: keys ++ [unnamed: 1] ++ twins(10), else: keys
+      %{nodes: [a | _] = nodes} = hotel = start(FromHorde, count: unquote(count), keys: keys)
+      if unquote(to) == :horde, do: switch(hotel, :holt)
+      for node <- nodes, do: Lab.set(node, :pause_ms, 50)
+
+      # The kill is to find children in Horde, also one that was started during the switch.
+      begin_switch(a, unquote(to), 8)
+      {:ok, _} = Test.call(a, Hotel, :start_child, [{:own, 100}])
+      kill_horde(a)
+
+      assert try_switch(a, to: unquote(to), timeout: 300_000) == :ok
+      hotel = %{hotel | keys: [{:own, 100} | keys]}
+      assert Keyword.get_values(faults(hotel), :lost) == []
+      if unquote(to) == :horde, do: mend_horde(hotel), else: whole(hotel)
+    end
+  end
+
+  test "the record brings back no child that has ended, and the log names a temporary one" do
+    keys = for(n <- 1..30, do: {:own, n}) ++ for(n <- 1..4, do: {:temporary, n})
+    %{nodes: [a]} = hotel = start(FromHorde, count: 1, keys: keys)
+    books = record_logs([a])
+    pids = Map.new(Lab.alive([a]))
+
+    # No child moves while the stopper is held.
+    :ok = Test.call(a, :sys, :suspend, [Hotel.Rooms.FromHorde.Stopper])
+    assert {:error, {:unfinished, _}} = try_switch(a, to: :holt, timeout: 0)
+    terminated = [Hotel.Rooms, pids[{:own, 1}]]
+    assert Test.call(a, FromHorde.DynamicSupervisor, :terminate_child, terminated) == :ok
+    :ok = Test.call(a, GenServer, :stop, [pids[{:own, 2}]])
+    :ok = Test.call(a, GenServer, :stop, [pids[{:temporary, 1}]])
+    Test.call(a, Process, :exit, [pids[{:temporary, 2}], :kill])
+    for key <- [own: 3, own: 4], do: :ok = Test.call(a, GenServer, :stop, [pids[key], :shutdown])
+
+    instance = Test.call(a, FromHorde.Instance, :get, [Hotel.Rooms])
+    await(fn -> map_size(Test.call(a, FromHorde.Record, :all, [instance])) == 28 end)
+    kill_horde(a)
+    :ok = Test.call(a, :sys, :resume, [Hotel.Rooms.FromHorde.Stopper])
+
+    ended = [own: 1, own: 2, own: 3, own: 4, temporary: 1, temporary: 2]
+    switch(%{hotel | keys: keys -- ended}, :holt)
+    assert logged?(books, "the temporary child {:temporary, 2} (Hotel.Room.start_link/1)")
+    refute logged?(books, "{:temporary, 1}")
+  end
+
+  test "a node whose children are slow to stop loses none when it stops during a switch" do
+    keys = for kind <- [:own, :given], n <- 1..45, do: {kind, n}
+    %{nodes: [_, _, leaving] = nodes} = hotel = start(FromHorde, keys: keys)
+    Lab.set(leaving, :save_ms, 4_500)
+    begin_switch(leaving, :holt, 1)
+    :ok = Test.shutdown(leaving)
+    switch(%{hotel | nodes: nodes -- [leaving]}, :holt)
+  end
+
+  test "the moves slow down while a replica of Horde is behind" do
+    %{nodes: [a, b]} = hotel = start(FromHorde, count: 2, keys: for(n <- 1..100, do: {:own, n}))
+    :ok = Test.call(b, :sys, :suspend, [Hotel.Staff.Crdt])
+    replica = Test.call(b, Process, :whereis, [Hotel.Staff.Crdt])
+    await(fn -> length(Lab.notes(replica)) > 10 end)
+
+    # That is one move per tick of 200 ms.
+    stops = Task.async(Test, :call, [a, Hotel, :time_stops, [16]])
+    await(fn -> is_pid(Test.call(a, Process, :whereis, [:stops])) end)
+    assert {:error, {:unfinished, _}} = try_switch(a, to: :holt, timeout: 0)
+    assert Task.await(stops, :infinity) >= 2_000
+
+    :ok = Test.call(b, :sys, :resume, [replica])
+    switch(hotel, :holt)
+  end
+
   test "a node that stops during a switch counts as gone before its Horde stops" do
     %{nodes: [first, _, leaving] = nodes} = hotel = start(FromHorde)
     for node <- nodes, do: Lab.set(node, :pause_ms, 20)
@@ -195,6 +288,19 @@ defmodule Holt.HordeSwitchTest do
     IO.puts("10,000 children switched in #{div(time, 1000)} ms")
     whole(hotel)
     for node <- hotel.nodes, do: assert(length(Lab.alive([node])) in 2_800..3_900)
+  end
+
+  # Returns once `count` children have stopped on the node.
+  defp begin_switch(node, to, count) do
+    stops = Task.async(Test, :call, [node, Hotel, :await_stops, [count]])
+    await(fn -> is_pid(Test.call(node, Process, :whereis, [:stops])) end)
+    Test.call(node, :erlang, :spawn, [FromHorde, :switch, [[to: to]]])
+    Task.await(stops, :infinity)
+  end
+
+  defp kill_horde(node) do
+    supervisor = Test.call(node, Process, :whereis, [Hotel.Rooms.ProcessesSupervisor])
+    true = Test.call(node, Process, :exit, [supervisor, :kill])
   end
 
   defp after_kill(hotel, :holt), do: switch(hotel, :holt)

@@ -70,6 +70,12 @@ defmodule Hotel do
   def start_child({:given, _} = key), do: start_room({key, via(Hotel.Names, key)})
   def start_child({:unnamed, _} = key), do: start_room({key, nil})
   def start_child({:twin, _}), do: start_room({:twin, nil})
+
+  def start_child({:temporary, _} = key) do
+    spec = Supervisor.child_spec({Hotel.Room, {key, :own}}, restart: :temporary)
+    module(DynamicSupervisor).start_child(Hotel.Rooms, spec)
+  end
+
   def start_child(key), do: start_room({key, :own})
 
   defp start_room(argument) do
@@ -112,10 +118,22 @@ defmodule Hotel do
     Process.register(self(), :stops)
     for _ <- 1..count, do: receive(do: (:stopped -> :ok))
   end
+
+  @doc "Returns the milliseconds from the first of `count` more stops to the last."
+  def time_stops(count) do
+    await_stops(1)
+    {time, _} = :timer.tc(fn -> for _ <- 2..count, do: receive(do: (:stopped -> :ok)) end)
+    div(time, 1_000)
+  end
 end
 
 defmodule Hotel.Room do
-  @moduledoc "A child. The settings `:pause_ms` and `:broken` slow it down, and fail its start."
+  @moduledoc """
+  A child. The settings `:pause_ms`, `:save_ms` and `:broken` slow it down, and fail its start.
+
+  `{:monitor, n}` and `{:link, n}` exit with the reason of `{:own, n}`. Each `{:caller, n}` keeps
+  calling `{:own, 1}`, and exits if that fails.
+  """
   use GenServer, restart: :transient
 
   def start_link({key, nil}), do: GenServer.start_link(__MODULE__, key)
@@ -135,6 +153,7 @@ defmodule Hotel.Room do
       {:stop, {:shutdown, :broken}}
     else
       Process.put(Lab, key)
+      if match?({kind, _} when kind in [:caller, :monitor, :link], key), do: send(self(), :attach)
       {:ok, {key, saved(key)}}
     end
   end
@@ -145,10 +164,30 @@ defmodule Hotel.Room do
   @impl true
   def handle_info({:EXIT, _, {:name_conflict, _, _, _}}, state), do: {:stop, :normal, state}
   def handle_info({:EXIT, _, reason}, state), do: {:stop, reason, state}
+  def handle_info({:DOWN, _, _, _, reason}, state), do: {:stop, reason, state}
+
+  def handle_info(:attach, {{kind, n}, _moves} = state) do
+    case {kind,
+          GenServer.whereis(Hotel.via(Hotel.Names, {:own, if(kind == :caller, do: 1, else: n)}))} do
+      {_, nil} -> Process.send_after(self(), :attach, 20)
+      {:caller, pid} -> send(self(), {:call, pid})
+      {:monitor, pid} -> Process.monitor(pid)
+      {:link, pid} -> Process.link(pid)
+    end
+
+    {:noreply, state}
+  end
+
+  def handle_info({:call, pid} = message, state) do
+    GenServer.call(pid, :moves, :infinity)
+    Process.send_after(self(), message, 50)
+    {:noreply, state}
+  end
 
   @impl true
   def terminate(_reason, {key, moves}) do
     pause()
+    Process.sleep(Application.get_env(:lab, :save_ms, 0))
     if match?({:saving, _}, key), do: Hotel.module(Registry).put_meta(Hotel.Names, key, moves + 1)
     if counter = Process.whereis(:stops), do: send(counter, :stopped)
   end
