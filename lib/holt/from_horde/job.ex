@@ -53,12 +53,8 @@ defmodule Holt.FromHorde.Job do
     if entry.pid != nil and Side.alive?(entry.pid) do
       :ok
     else
-      claimed = %{
-        entry
-        | owner: mover,
-          phase: if(entry.phase == :runs, do: :moving, else: entry.phase)
-      }
-
+      phase = if Plan.failed?(entry), do: entry.phase, else: :moving
+      claimed = %{entry | owner: mover, phase: phase}
       Record.put(instance, key, claimed)
       start(instance, key, claimed)
     end
@@ -80,8 +76,9 @@ defmodule Holt.FromHorde.Job do
 
   # Horde's replica has lost the child, but its supervisor has it still.
   defp ended(instance, {:horde, _} = key, entry, :running) do
-    if Board.in_charge(instance) == :holt, do: move(instance, key, entry, :twin)
-    if Record.get(instance, key) == entry, do: Record.delete(instance, key), else: :ok
+    if Board.in_charge(instance) == :holt,
+      do: move(instance, key, entry, :twin),
+      else: Record.delete(instance, key)
   end
 
   defp ended(instance, key, %{spec: %{restart: :temporary}} = entry, {:crashed, reason}) do
@@ -203,15 +200,16 @@ defmodule Holt.FromHorde.Job do
 
   defp request(:holt, name, spec), do: {:returned, Side.start_child(:holt, name, spec)}
 
-  # Horde never answers if the member that it has chosen stops or dies.
+  # Horde never answers if the member that it has chosen stops or dies, and this node's may crash.
   defp request(:horde, name, spec) do
     members = for node <- Board.peers(Instance.get(name)), do: Process.monitor({name, node})
-    %{ref: ref} = task = Task.async(Side, :start_child, [:horde, name, spec])
+    start = fn -> {:returned, Side.start_child(:horde, name, spec)} end
+    %{ref: ref} = task = Task.async(Side, :attempt, [:unknown, start])
 
     receive do
       {^ref, result} ->
         Enum.each([ref | members], &Process.demonitor(&1, [:flush]))
-        {:returned, result}
+        result
 
       {:DOWN, _member, :process, _, _} ->
         late_result(task)
@@ -220,7 +218,7 @@ defmodule Holt.FromHorde.Job do
 
   defp late_result(task) do
     case Task.yield(task, 5_000) || Task.shutdown(task, :brutal_kill) do
-      {:ok, result} -> {:returned, result}
+      {:ok, result} -> result
       _none -> :unknown
     end
   end

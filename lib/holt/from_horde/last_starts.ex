@@ -66,8 +66,8 @@ defmodule Holt.FromHorde.LastStarts do
   defp report(instance, entries) do
     Switch.log(
       :error,
-      "#{inspect(instance.name)}: the last node with Holt.FromHorde is stopping before the switch " <>
-        "has finished, and #{length(entries)} children may be lost. Start them again: " <>
+      "#{inspect(instance.name)}: the last node with Holt.FromHorde is stopping before the " <>
+        "switch has finished, and #{length(entries)} children may be lost. Start them again: " <>
         Enum.map_join(Enum.take(entries, 20), ", ", &Switch.describe/1)
     )
   end

@@ -3,7 +3,7 @@ defmodule Holt.FromHorde.Pace do
   @moduledoc false
   # Limits the moves to what Horde can replicate.
   #
-  # Each DeltaCrdt begins a sync with each peer three times a second, whether or not the last one has
+  # Each DeltaCrdt begins a sync with each peer three times a second, even if the last one has not
   # ended, and a sync costs more the more the two differ. A replica that falls behind therefore gets
   # ever more work. So the number of moves per round rises while all of Horde's mailboxes are short,
   # and drops to one when any is not.

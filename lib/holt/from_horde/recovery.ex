@@ -56,7 +56,7 @@ defmodule Holt.FromHorde.Recovery do
   # These entries and children all have one specification.
   defp resolve(entries, children, view) do
     {owned, orphans} =
-      Enum.split_with(entries, fn {key, entry} -> entry.owner in view.movers or key in view.busy end)
+      Enum.split_with(entries, fn {key, e} -> e.owner in view.movers or key in view.busy end)
 
     {in_holt, lost} = Enum.split_with(orphans, fn {key, _} -> in_holt?(key, view) end)
     {sole, others} = Enum.split_with(lost, fn {_key, entry} -> entry.sole? end)

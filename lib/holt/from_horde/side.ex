@@ -163,8 +163,8 @@ defmodule Holt.FromHorde.Side do
   defp recorded_pid(instance, key), do: Record.get(instance, key)[:pid]
 
   # A stop by pid would miss a child that keeps restarting, block Horde's other callers during a
-  # slow `terminate/2`, and crash Horde 0.8 if the child ends meanwhile. So it comes second, and only
-  # removes the record. The call before it lets Horde note the child's last restart.
+  # slow `terminate/2`, and crash Horde 0.8 if the child ends meanwhile. So it comes second, and
+  # only removes the record. The call before it lets Horde note the child's last restart.
   defp stop(instance, id) do
     with :ok <- Horde.ProcessesSupervisor.terminate_child_by_id(processes(instance), id) do
       _ = GenServer.call(instance.name, :members, :infinity)
@@ -190,8 +190,8 @@ defmodule Holt.FromHorde.Side do
       end)
 
   @doc """
-  Restores or lifts Horde's restart limit. It does not wait: a busy supervisor still takes the change
-  before any later exit.
+  Restores or lifts Horde's restart limit. It does not wait: a busy supervisor still takes the
+  change before any later exit.
   """
   @spec limit_restarts(Instance.t(), limit? :: boolean()) :: :ok
   def limit_restarts(instance, limit?) do

@@ -5,9 +5,10 @@ defmodule Holt.FromHorde.Witness do
   #
   # A move stops a child with `:shutdown`. That reason spreads through links, monitors and open
   # calls, and a supervisor takes it for the end of a transient child. So a stop *exposes* the
-  # children that are linked to that child or monitor it, and theirs in turn. A process that has just
-  # been restarted is exposed too, since it may attach itself to one that is about to exit. A process
-  # is *hit* if it exits while exposed, or with the exit of a call, unless it has chosen the reason.
+  # children that are linked to that child or monitor it, and theirs in turn. A process that has
+  # just been restarted is exposed too, since it may attach itself to one that is about to exit. A
+  # process is *hit* if it exits while exposed, or with the exit of a call, unless it has chosen the
+  # reason.
   #
   # A restarted process is watched from the mover's next plan on. If the child has gone by then,
   # the exit of its predecessor counts.

@@ -109,7 +109,7 @@ defmodule Holt.FromHordePlanTest do
 
   defp nodes(world), do: Map.keys(world.movers)
 
-  # Returns the children that should run, and those that do once all movers say that all have arrived.
+  # Returns the children that should run, and those that do once the movers have finished.
   defp simulate(to, seed, fault) do
     Process.put(:last_number, 0)
     :rand.seed(:exsss, seed)
