@@ -48,10 +48,9 @@ defmodule Holt.FromHorde.Job do
     end
   end
 
-  # A former process that is still stopping has the child's names. The next plan tries again.
   defp follow_up(:start, instance, key, entry, mover) do
     if entry.pid != nil and Side.alive?(entry.pid) do
-      :ok
+      adopt(instance, key, entry)
     else
       phase = if Plan.failed?(entry), do: entry.phase, else: :moving
       claimed = %{entry | owner: mover, phase: phase}
@@ -71,6 +70,19 @@ defmodule Holt.FromHorde.Job do
     _ = Holt.DynamicSupervisor.restart_child(instance.name, id)
     :ok
   end
+
+  # A child can land in a Horde that has just restarted, with the former mover as its owner, and be
+  # missing from Horde's replica. No mover would then find it.
+  defp adopt(instance, {:landed, pid}, %{side: :horde, phase: :runs} = entry) do
+    movers = Record.movers(instance)
+
+    if Side.horde_supervises?(instance, pid),
+      do: land(instance, Plan.landed(entry, :horde, pid, movers)),
+      else: :ok
+  end
+
+  # A former process that is still stopping has the child's names. The next plan tries again.
+  defp adopt(_instance, _key, _entry), do: :ok
 
   defp ended(_instance, _key, _entry, :hit), do: :ok
 

@@ -181,6 +181,17 @@ defmodule Holt.FromHorde.Side do
     end
   end
 
+  @doc "Returns whether a process of any node is a child of Horde's current supervisor there."
+  @spec horde_supervises?(Instance.t(), pid()) :: boolean()
+  def horde_supervises?(instance, pid) when node(pid) == node(),
+    do: pid in links(Process.whereis(processes(instance)))
+
+  def horde_supervises?(instance, pid) do
+    :erpc.call(node(pid), __MODULE__, :horde_supervises?, [instance, pid], @alive_ms)
+  catch
+    :error, {:erpc, _reason} -> false
+  end
+
   @doc "Waits until Horde's supervisor answers, and returns false if it exits instead."
   @spec horde_runs?(Instance.t()) :: boolean()
   def horde_runs?(instance),

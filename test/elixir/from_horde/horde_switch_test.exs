@@ -81,6 +81,22 @@ defmodule Holt.HordeSwitchTest do
     end
   end
 
+  test "a switch ends although Horde's replica lacks a child that has landed there" do
+    %{nodes: [a]} = start(FromHorde, count: 1, keys: [own: 1])
+    [{_key, pid}] = Lab.alive([a])
+    instance = Test.call(a, FromHorde.Instance, :get, [Hotel.Rooms])
+    [%{key: {:horde, id}, spec: spec}] = Test.call(a, FromHorde.Side, :children, [:horde, instance])
+
+    # That is what a start leaves behind if it meets a restart of Horde, and so of the mover.
+    Test.call(a, DeltaCrdt, :delete, [Hotel.Rooms.Crdt, {:process, id}])
+    former_mover = Test.call(a, :erlang, :spawn, [:erlang, :self, []])
+    entry = %{FromHorde.Record.new_entry(spec, :horde, pid, former_mover) | starts: 1, sole?: true}
+    Test.call(a, FromHorde.Record, :put, [instance, {:landed, pid}, entry])
+
+    assert try_switch(a, to: :horde, timeout: 40_000) == :ok
+    assert Lab.alive([a]) == [{{:own, 1}, pid}]
+  end
+
   test "the record brings back no child that has ended, and the log names a temporary one" do
     keys = for(n <- 1..30, do: {:own, n}) ++ for(n <- 1..4, do: {:temporary, n})
     %{nodes: [a]} = hotel = start(FromHorde, count: 1, keys: keys)
