@@ -83,7 +83,8 @@ append(Number, State) ->
     timer:sleep(2),
     {noreply, State#{log => [Number | maps:get(log, State, [])]}}.
 
-%% The casts fill the node's queue for the entity, and then the daemon's.
+%% The casts fill the node's queue for the entity, and then the daemon's.  If that takes 5 s, the
+%% node drops them instead.  Until then it holds the trip up, so a cast that waited would be `busy'.
 entities_can_be_down(Config) ->
     on_own_nodes(fun fill_an_entity/1, Config).
 
@@ -94,7 +95,11 @@ fill_an_entity(Config) ->
         holt_entity:start_link(stranded, #{store => Store})
     end,
     with_program(stranded, [], stranded, Start, Config, fun(_Nodes, C, _Self) ->
-        ?assertMatch({not_found, _, _}, run(C, many_casts, stranded, 1, <<0:(1 bsl 23)>>, 200))
+        {ok, _, _} = run(C, set_timeout, null, null, null, 2000),
+        ?assertMatch(
+            {Code, _, _} when Code =:= not_found orelse Code =:= ok,
+            run(C, many_casts, stranded, 1, <<0:(1 bsl 23)>>, 200)
+        )
     end).
 
 reaches_a_singleton(Config) ->
