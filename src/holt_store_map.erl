@@ -1,5 +1,5 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Stores entities in a replicated map. This is the default store, and it takes no options.
+%% @doc Stores entities in a replicated map. It takes no options.
 %%
 %% Every node of the entity type holds all states in memory. A save returns once a second node
 %% has it, or at once on a node that is alone or whose peers are still receiving the map. A `holtd'

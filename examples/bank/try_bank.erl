@@ -35,7 +35,7 @@ run(Port) ->
     Store = {holt_store_postgres, #{query => {bank_db, query, []}, resends => false}},
     Children = [
         #{id => bank_db, start => {bank_db, start_link, [Port]}},
-        holt_entity:child_spec(bank_account, #{store => Store})
+        holt_entity:child_spec(bank_account, #{store => Store, save_init => false})
     ],
     Options = #{children => Children, args => ["-kernel", "logger_level", "error"]},
     #{nodes := [A, B, C] = Nodes} = holt_test:start_cluster(3, Options),

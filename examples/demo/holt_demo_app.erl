@@ -58,7 +58,8 @@ init(top) ->
     },
     Saved = holt_crdt:child_spec(#{name => demo_saved}),
     Carts = holt_supervisor:child_spec(#{name => demo_carts}),
-    Accounts = holt_entity:child_spec(holt_demo_account, #{}),
+    InMemory = #{store => holt_store_map, save_init => false},
+    Accounts = holt_entity:child_spec(holt_demo_account, InMemory),
     {ok, {#{strategy => rest_for_one}, [Registry, Counters, Saved, Carts, Accounts]}};
 init(counters) ->
     %% Temporary: who has lost its name to another node is not started again here.

@@ -65,7 +65,7 @@ find(Conditions, Now) ->
 -spec is_late(module(), Ms :: integer()) -> boolean().
 is_late(Type, Ms) ->
     case holt_entity_config:find(Type) of
-        #{warnings := #{after_ms := Limit}} -> Ms >= Limit;
+        #{rarely_read := #{warn_after_ms := Limit}} -> Ms >= Limit;
         {invalid, _} -> Ms >= holt_entity_config:default(warn_after_ms)
     end.
 

@@ -19,7 +19,7 @@ find(Now) ->
     ].
 
 -spec may_hang(holt_running_tasks:task(), UnixMs :: integer(), config()) -> boolean().
-may_hang(#{since := Since, timeout := Timeout}, Now, #{warnings := #{after_ms := Ms}}) ->
+may_hang(#{since := Since, timeout := Timeout}, Now, #{rarely_read := #{warn_after_ms := Ms}}) ->
     Timeout =:= infinity andalso Now - Since >= Ms.
 
 -spec finding(config(), [holt_running_tasks:task(), ...], UnixMs :: integer()) ->

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.Store.Map do
   @moduledoc """
-  Stores entities in a replicated map. This is the default store, and it takes no options.
+  Stores entities in a replicated map. It takes no options.
 
   Every node of the entity type holds all states in memory. A save returns once a second member has
   it, or at once on a node that is alone or whose peers are still receiving the map. The state

@@ -3,7 +3,7 @@ defmodule Holt.Store.SQLite do
   @moduledoc """
   Stores entities and leases in a SQLite file, for the nodes of one machine.
 
-      config :holt, entity_defaults: [store: {Holt.Store.SQLite, path: "data/holt.db"}]
+      config :holt, entity_defaults: [store: {Holt.Store.SQLite, path: "/data/holt.db"}]
 
   Add the driver `:exqlite` to your dependencies; ProcessOne's `:sqlite3` works too. holt creates
   the file and its tables. Entity types and singletons with one path share its connections.
@@ -35,7 +35,7 @@ defmodule Holt.Store.SQLite do
   The copy is a store by itself, and has every change that was acknowledged before the call. If
   `:to` exists, the error's reason is `:eexist`. An invalid argument raises `ArgumentError`.
 
-      :ok = Holt.Store.SQLite.backup("data/holt.db", to: "backup.db")
+      :ok = Holt.Store.SQLite.backup("/data/holt.db", to: "backup.db")
   """
   @spec backup(Path.t(), to: Path.t()) :: :ok | {:error, error()}
   defdelegate backup(path, options), to: :holt_store_sqlite

@@ -2,7 +2,7 @@
 %% @doc A {@link holt_context} that carries Logger metadata. Its options are the keys to carry.
 %%
 %% ```
-%%   holt_entity:start_link(cart, #{context => [{holt_context_logger, [request_id]}]})
+%%   holt_entity:start_link(cart, Options#{context => [{holt_context_logger, [request_id]}]})
 %% '''
 -module(holt_context_logger).
 

@@ -44,6 +44,7 @@ is_quiet(#machine{waits = none, agenda = [], phase = running, parting = none} = 
 ->
     not holt_entity_saves:is_writing(Machine#machine.saves) andalso
         holt_entity_state:is_restored(Machine#machine.state) andalso
+        not holt_entity_first_state:is_unsaved(Machine) andalso
         holt_entity_pace:waiting(Machine#machine.pace) =:= 0 andalso
         not holt_entity_streams:has_turn(Machine#machine.streams) andalso
         not holt_entity_after_save:is_due(Machine#machine.after_save);

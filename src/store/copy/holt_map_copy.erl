@@ -6,7 +6,7 @@
 %% writes, and keeps the lock until they have its own.  Like a save, it is not safe in a netsplit.
 -module(holt_map_copy).
 
--export([features/0, mark/1, swap_mark/3, barrier/1, is_moved/1]).
+-export([features/0, mark/1, swap_mark/3, barrier/1]).
 
 -define(KEY, copy).
 
@@ -25,10 +25,6 @@ mark(#{name := Map}) ->
 -spec barrier(Map :: atom()) -> holt_copy_plan:refusal() | none.
 barrier(Map) ->
     holt_copy_plan:barrier(read(Map)).
-
--spec is_moved(Map :: atom()) -> boolean().
-is_moved(Map) ->
-    barrier(Map) =:= moved.
 
 -spec read(Map :: atom()) -> mark().
 read(Map) ->

@@ -8,8 +8,6 @@
 
 -export([run/3]).
 
--include_lib("kernel/include/file.hrl").
-
 -type result() :: ok | {error, holt_sqlite_error:reason()}.
 
 %% @doc The work outlives a caller that is killed, since ProcessOne's driver must not be closed in
@@ -26,8 +24,8 @@ run(Driver, From, To) ->
 back_up(Driver, From, To) ->
     Partial = iolist_to_binary([To, ".partial-", binary:encode_hex(rand:bytes(4))]),
     try
-        #file_info{mode = Mode} = value(file:read_file_info(From)),
-        Copy = fun(Db) -> copy(Db, holt_sqlite_schema:inspect(Db), Mode, Partial, To) end,
+        _Exists = value(file:read_file_info(From)),
+        Copy = fun(Db) -> copy(Db, holt_sqlite_schema:inspect(Db), Partial, To) end,
         holt_sqlite_file:with(Driver, From, read, Copy)
     catch
         throw:{sqlite, Why} -> {error, holt_sqlite_error:reason(From, Why)}
@@ -35,19 +33,17 @@ back_up(Driver, From, To) ->
         _ = file:delete(Partial)
     end.
 
--spec copy(holt_sqlite_driver:db(), empty | restored | current, Mode :: integer(), Partial, To) ->
-    result()
-when
+-spec copy(holt_sqlite_driver:db(), empty | restored | current, Partial, To) -> result() when
     Partial :: binary(), To :: binary().
-copy(_Db, empty, _Mode, _Partial, _To) ->
+copy(_Db, empty, _Partial, _To) ->
     throw({sqlite, foreign});
-copy(Db, _Store, Mode, Partial, To) ->
+copy(Db, _Store, Partial, To) ->
     try
         ok = check_free(To),
         ok = holt_sqlite_file:check_directory(filename:dirname(To)),
         ok = value(file:write_file(Partial, <<>>, [exclusive])),
         %% Some file systems have no modes.
-        _ = file:change_mode(Partial, Mode band 8#777 bor 8#600),
+        _ = file:change_mode(Partial, 8#600),
         [] = holt_sqlite_driver:query(Db, "VACUUM INTO ?1", [Partial]),
         ok = sync(Partial, [read, write]),
         ok = publish(Partial, To),

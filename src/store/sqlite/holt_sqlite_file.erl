@@ -47,8 +47,17 @@ open(Driver, Path, write) ->
     ok = check_directory(filename:dirname(Path)),
     Files = [Path, <<Path/binary, "-wal">>, <<Path/binary, "-shm">>],
     lists:foreach(fun check_access/1, [Info || File <- Files, {ok, Info} <- [info(File)]]),
-    ok = check_content(Driver, Path),
+    ok = check_or_create(Driver, Path),
     connect(Driver, Path, write, fun(Db) -> set_up(Db, Path) end).
+
+%% SQLite gives the log the mode of the file.  The driver creates it, since the path may be a
+%% symbolic link to nothing yet.  Some file systems have no modes.
+-spec create(driver(), Path :: binary()) -> ok.
+create(Driver, Path) ->
+    with(Driver, Path, write, fun(_Db) ->
+        _ = file:change_mode(Path, 8#600),
+        ok
+    end).
 
 %% @doc Runs a function with a connection of its own, and without any checks.
 -spec with(driver(), Path :: binary(), read | write, fun((db()) -> Result)) -> Result.
@@ -67,7 +76,7 @@ connect(Driver, Path, Mode, SetUp) ->
         "synchronous = FULL",
         "fullfsync = ON",
         "temp_store = MEMORY",
-        "secure_delete = FAST",
+        "secure_delete = ON",
         "journal_size_limit = 33554432"
     ],
     try
@@ -94,11 +103,11 @@ check_access(#file_info{access = read_write, mode = Mode}) when Mode band 8#222 
 check_access(_Info) -> throw({sqlite, read_only}).
 
 %% SQLite would take a file of one byte for empty.
--spec check_content(driver(), Path :: binary()) -> ok.
-check_content(Driver, Path) ->
+-spec check_or_create(driver(), Path :: binary()) -> ok.
+check_or_create(Driver, Path) ->
     case info(Path) of
         {error, enoent} ->
-            ok;
+            create(Driver, Path);
         {error, Posix} ->
             throw({sqlite, Posix});
         {ok, #file_info{type = regular, size = Bytes}} when Bytes =:= 0; Bytes >= ?PAGE_BYTES_MIN ->

@@ -18,6 +18,9 @@ defmodule Holt.GuideTest do
   @run_by_tutorial_test ~w(tutorial)
   @run_here ~w(file_store elixir start before after config)
 
+  # A reader has none of the test build's defaults.
+  setup_all do: Application.delete_env(:holt, :entity_defaults)
+
   for page <- pages(),
       {language, blocks} <- Enum.group_by(blocks(page, nil), & &1.language) do
     test "#{page}, in #{language}" do
@@ -131,6 +134,7 @@ defmodule Holt.GuideTest do
     cluster = Holt.Test.start_cluster(count, options ++ defaults)
 
     for node <- cluster.nodes do
+      :ok = Holt.Test.call(node, Application, :delete_env, [:holt, :entity_defaults])
       {:ok, _} = Holt.Test.call(node, Agent, :start, [Map, :new, [], [name: :shell]])
     end
 

@@ -16,7 +16,7 @@ defmodule Holt.EntityVersionsTest do
   test "the guide takes a state through three versions" do
     [first, second, third] = snippets("shapes")
     release(first)
-    start_supervised!({Profile, settle_ms: 1})
+    start_supervised!({Profile, settle_ms: 1, save_init: true})
     for id <- [1, 2], do: :ok = Entity.call(Profile, id, {:put, %{email: "a"}})
     release(second)
     assert Entity.call(Profile, 2, :get) == %{emails: ["a"]}
@@ -24,7 +24,7 @@ defmodule Holt.EntityVersionsTest do
     release(third)
     Code.eval_string(hd(snippets("migrate_all")))
 
-    release("use Holt.Entity, version: 3\n#{snippets("import")}")
+    release(String.replace(hd(snippets("import")), "save_init:", "version: 3, save_init:"))
     assert Entity.call(Profile, 1, :get) == %{emails: ["a"], locale: "en"}
     assert Entity.call(Profile, 2, :get) == %{emails: ["a", "b"], locale: "en"}
     assert Entity.call(Profile, 3, :get) == Legacy.profile(3)

@@ -26,8 +26,9 @@ defmodule Holt.SQLiteTest do
 
   test "one line of configuration keeps the states", %{directory: directory} do
     [config] = code("sqlite_config", directory)
+    before = Application.fetch_env!(:holt, :entity_defaults)
     Application.put_all_env(Config.Reader.eval!(@guide, "import Config\n" <> config))
-    on_exit(fn -> Application.delete_env(:holt, :entity_defaults) end)
+    on_exit(fn -> Application.put_env(:holt, :entity_defaults, before) end)
     start_supervised!(Invoice, id: :first)
     put(1, %{total: 5})
     stop_supervised!(:first)

@@ -42,6 +42,9 @@ all() ->
         refused_unique_index_names_entities,
         pages_use_an_index,
         backup_is_a_snapshot,
+        new_files_are_private,
+        deleted_state_is_overwritten,
+        release_creates_no_file_by_a_relative_path,
         wrong_use_is_explained,
         foreign_lock_is_an_outage,
         node_with_another_file_is_refused,
@@ -486,7 +489,7 @@ backup_is_a_snapshot(Config) ->
     holt_ct_local:start(#{store => store(Path)}),
     Add = fun() -> [call(Id, {add, n}) || _ <- lists:seq(1, 50), Id <- [a, b]] end,
     Add(),
-    ok = file:change_mode(Path, 8#600),
+    ok = file:change_mode(Path, 8#644),
     Load = spawn_call(Add),
     ok = ?S:backup(Path, #{to => To}),
     ?assertEqual(100, lists:last(hd(results([Load])))),
@@ -502,6 +505,47 @@ backup_is_a_snapshot(Config) ->
     holt_ct_local:start(#{store => store(To)}),
     [#{n := A}, #{n := B}] = [call(Id, get) || Id <- [a, b]],
     ?assert(B >= 50 andalso lists:member(A - B, [0, 1])).
+
+%% The path is a symbolic link to a file that does not exist yet.
+new_files_are_private(Config) ->
+    [Path, Link] = [new_path(Config), new_path(Config)],
+    ok = file:make_symlink(Path, Link),
+    holt_ct_local:start(#{store => store(Link)}),
+    ok = call(a, {set, token, secret}),
+    Files = [unicode:characters_to_list([Path, End]) || End <- ["", "-wal", "-shm"]],
+    Modes = [Mode || File <- Files, {ok, #file_info{mode = Mode}} <- [file:read_file_info(File)]],
+    ?assertEqual([8#100600, 8#100600, 8#100600], Modes).
+
+%% Another program reads the files, since a read in this one would drop SQLite's locks.
+deleted_state_is_overwritten(Config) ->
+    Path = new_path(Config),
+    holt_ct_local:start(#{store => store(Path)}),
+    Has = fun(Text) ->
+        os:cmd(unicode:characters_to_list(["grep -l ", Text, " \"", Path, "\"*"])) =/= ""
+    end,
+    [ok = call(Id, {set, n, binary:copy(Id, 3000)}) || Id <- [<<"ERASED">>, <<"STAYING">>]],
+    ?assert(Has("ERASEDERASED")),
+    ok = holt_entity:delete(?E, <<"ERASED">>),
+    wait_until(fun() -> not Has("ERASEDERASED") end, ?WAIT_MS),
+    ?assert(Has("STAYINGSTAYING")).
+
+release_creates_no_file_by_a_relative_path(Config) ->
+    Path = unicode:characters_to_list(new_path(Config)),
+    Relative = #{store => store(filename:basename(Path)), settle_ms => 1},
+    #{nodes := [Node]} = holt_test:start_cluster(1, #{}),
+    holt_test:call(Node, fun() ->
+        ok = holt_ct_sqlite:add_driver(),
+        true = os:putenv("RELEASE_ROOT", filename:dirname(Path)),
+        ok = file:set_cwd(filename:dirname(Path)),
+        [{2, Text}] = badarg(fun() -> holt_entity:start_link(?E, Relative) end),
+        ?assertNotEqual(nomatch, string:find(Text, "give an absolute path")),
+        ?assertNot(filelib:is_file(Path)),
+        holt_ct_local:start(#{store => store(Path)}),
+        1 = call(a, {add, n}),
+        stop(),
+        holt_ct_local:start(Relative),
+        ?assertEqual(2, call(a, {add, n}))
+    end).
 
 wrong_use_is_explained(_Config) ->
     Start = fun(Given) ->

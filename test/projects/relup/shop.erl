@@ -17,6 +17,8 @@ init([]) ->
         holt_supervisor:child_spec(#{name => shop_tills}),
         holt_names:child_spec(#{name => shop_names}),
         holt_singleton:child_spec(shop_till:child_spec(main_till)),
-        holt_entity:child_spec(shop_purse, #{redistribution => passive})
+        holt_entity:child_spec(shop_purse, #{
+            store => holt_store_map, save_init => false, redistribution => passive
+        })
     ],
     {ok, {#{intensity => 0}, Children}}.
