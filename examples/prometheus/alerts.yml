@@ -141,3 +141,14 @@ groups:
             The clocks of {{ $labels.instance }} and {{ $labels.member_node }} differ by
             {{ $value | humanizeDuration }}
           runbook: docs/guides/troubleshooting.md#clock-offset
+
+      - alert: HoltStructMismatch
+        expr: >-
+          max by (job, name) (holt_problems{kind="struct_mismatch"})
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.name }} has loaded a struct that does not fit its module
+          runbook: docs/guides/troubleshooting.md#struct-mismatch

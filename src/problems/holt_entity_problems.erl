@@ -1,6 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Describes the problems of this node's entity types: hung handlers, late work and overload.
+%% @doc Describes the problems of this node's entity types: hung handlers, late work, overload,
+%% and stored structs that do not fit their modules.
 -module(holt_entity_problems).
 
 -export([find/2, ages/1]).
@@ -59,7 +60,8 @@ find(Conditions, Now) ->
      || {{_, Type} = Group, {Since, _} = Oldest} <- Heads, is_late(Type, Now - Since)
     ],
     Refusing = [{Type, Id} || {{overloaded, Type}, Id} <- Conditions],
-    all_hung(Hung, Now) ++ Late ++ overloaded(lists:sort(Refusing)).
+    Structs = [mismatch(Type, Of, Detail) || {{struct_mismatch, Type, Of}, Detail} <- Conditions],
+    Structs ++ all_hung(Hung, Now) ++ Late ++ overloaded(lists:sort(Refusing)).
 
 %% A node may cast to a type that it does not run.
 -spec is_late(module(), Ms :: integer()) -> boolean().
@@ -181,6 +183,22 @@ overloaded([{First, Id} | _] = Entities) ->
         ending => "this node's entities are no longer overloaded"
     },
     [Finding].
+
+-spec mismatch(Type :: module(), Struct :: module(), Detail :: map()) -> holt_problems:finding().
+mismatch(Type, Struct, #{id := Id, missing := Missing, unknown := Unknown}) ->
+    Name = holt_error:name(Struct),
+    (finding(struct_mismatch, Type))#{
+        key := {struct_mismatch, Type, Struct},
+        message => [
+            ["entity ", holt_problem_text:entity(Type, Id), " has a stored ", Name],
+            " that gets no defaults, since a field may have been renamed: it lacks ",
+            holt_error:show(Missing, 20),
+            [[" and has ", holt_error:show(Unknown, 20)] || Unknown =/= []],
+            [", of which some are enforced" || Unknown =:= []],
+            "; raise the option version, and convert it in migrate/2"
+        ],
+        ending => [holt_error:name(Type), " has lately loaded no ", Name, " of an older shape"]
+    }.
 
 -spec finding(Kind :: atom(), module()) -> map().
 finding(Kind, Type) ->

@@ -28,6 +28,7 @@
     store_down,
     not_hosting,
     no_quorum,
+    struct_mismatch,
     handler_hung,
     children_down,
     overloaded,

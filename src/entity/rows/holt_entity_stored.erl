@@ -4,7 +4,7 @@
 %% short-lived process, where they may ask for their entity's id, and their casts are dropped.
 -module(holt_entity_stored).
 
--export([state/3, fields/3, migrated/3, or_logged/3]).
+-export([state/3, fields/3, migrated/3, or_logged/3, is_converting/0]).
 
 -include_lib("kernel/include/logger.hrl").
 -include("../core/holt_entity.hrl").
@@ -17,9 +17,17 @@
 
 %% @doc Returns the stored form of a state, in this node's version.
 -spec state(config(), Id :: term(), holt_entity_pages:stored()) -> {ok, term()} | failure().
-state(#{version := Own}, _Id, {ok, #{version := Own, state := State}}) ->
-    {ok, State};
 state(#{name := Type} = Config, Id, Stored) ->
+    case migrate(Config, Id, Stored) of
+        {ok, State} -> {ok, holt_entity_structs:complete(State, {Type, Id})};
+        {error, Why} -> {error, Why}
+    end.
+
+%% What is to be stored gets no defaults, since `load/1' may look for the fields that are missing.
+-spec migrate(config(), Id :: term(), holt_entity_pages:stored()) -> {ok, term()} | failure().
+migrate(#{version := Own}, _Id, {ok, #{version := Own, state := State}}) ->
+    {ok, State};
+migrate(#{name := Type} = Config, Id, Stored) ->
     Migrate = fun(#run{arguments = [#{state := State} = Row]} = Run) ->
         ok = holt_entity_context:enter({Type, Id}, Run, #{}),
         case holt_entity_callback:migrate(Config, Row) of
@@ -43,7 +51,7 @@ fields(Config, Id, Stored) ->
 migrated(#{index := true} = Config, Id, Stored) ->
     restore(Config, Id, Stored);
 migrated(Config, Id, Stored) ->
-    case state(Config, Id, Stored) of
+    case migrate(Config, Id, Stored) of
         {ok, Dumped} -> {ok, Dumped, unknown};
         {error, Why} -> {error, Why}
     end.
@@ -76,8 +84,14 @@ apart(#{name := Type, store_ms := Ms}, Id, {ok, Row}, Convert) ->
 -spec convert(module(), term(), holt_entity_row:row(), fun((#run{}) -> term())) -> no_return().
 convert(Type, Id, Row, Convert) ->
     ok = holt_entity_context:assume(Type, Id),
+    _ = put(?MODULE, converting),
     Run = #run{callback = restore, arguments = [Row], outbox = holt_stored_casts:new()},
     exit({shutdown, {?MODULE, Convert(Run)}}).
+
+%% @doc Returns whether the calling process runs the callbacks for a stored row.
+-spec is_converting() -> boolean().
+is_converting() ->
+    get(?MODULE) =:= converting.
 
 %% @doc Returns the result in a list, or else nothing.  One entity must not fail a listing of many.
 -spec or_logged({ok, Result} | failure(), config(), Id :: term()) -> [Result].
