@@ -157,12 +157,14 @@
     limit := pos_integer(),
     read := keys | data | versions | tokens,
     forms => [{Name :: binary(), Regex :: binary()}],
-    expired_ms => integer()
+    expired_ms => integer(),
+    last_key => key()
 }.
 %% Asks for the first `limit' rows that meet all conditions and come after a position. A query that
 %% names a field leaves out the rows without fields. `forms' has a regular expression for the rank
 %% of each field that is compared with a date or a time. A store may ignore it, as holt checks the
 %% states. holt needs the data of the rows that are due by `expired_ms', or else peeks at each.
+%% holt needs no row whose key is above `last_key', so a store may end its search there.
 %% A custom store is never asked for `tokens'.
 
 -type condition() ::

@@ -7,18 +7,28 @@
 
 -export_type([request/0]).
 
--type request() :: #{query := holt_store:query(), cursors := holt_entity_cursor:format()}.
+%% `fields' are those that the query names, each with the term that the caller has used for it.
+-type request() :: #{
+    query := holt_store:query(),
+    cursors := holt_entity_cursor:format(),
+    fields := [{Name :: binary(), Given :: term()}]
+}.
 -type test() :: holt_store:condition() | {Name :: binary(), Form :: binary()}.
 
 -define(LIST, #{where => [], order_by => [], states => false, 'after' => none, limit => 100}).
 -define(CONDITIONS_MAX, 100).
 -define(IN_MAX, 10000).
 
--spec parse(list | count, Options :: term(), holt_entity_config:config()) ->
-    {ok, request()} | {invalid, holt_error:cause()}.
+%% @doc Also refuses a query that would miss rows ({@link holt_entity_coverage}).
+-spec parse(list | count, Options :: term(), holt_entity_pages:config()) ->
+    {ok, request()} | {invalid, holt_error:cause()} | {exit, holt_entity:failure()}.
 parse(Function, Options, Config) ->
-    try
-        {ok, request(given(Function, Options), Config)}
+    try request(given(Function, Options), Config) of
+        #{fields := Fields} = Request ->
+            case holt_entity_coverage:check(Config, Fields) of
+                ok -> {ok, Request};
+                Refusal -> Refusal
+            end
     catch
         throw:{?MODULE, Cause} -> {invalid, Cause}
     end.
@@ -65,13 +75,14 @@ table(list) ->
 request(Given, #{kind := Kind, index := HasIndex}) ->
     #{where := Where, order_by := By, states := States, 'after' := Cursor, limit := Limit} =
         maps:merge(?LIST, Given),
-    Order = order(By),
+    Sorted = sorted_by(By),
+    Order = order(Sorted),
     Format =
         case map_size(maps:without([limit, 'after'], Given)) of
             0 -> key;
             _ -> {text, Kind, Order}
         end,
-    Tests = conditions(Where),
+    Tests = lists:flatmap(fun condition/1, pairs(Where)),
     Query = #{
         where => [Test || {_, _, _} = Test <- Tests],
         forms => lists:usort([Form || {_, _} = Form <- Tests]),
@@ -81,7 +92,8 @@ request(Given, #{kind := Kind, index := HasIndex}) ->
         read => read(States)
     },
     _ = is_by_field(Query) andalso not HasIndex andalso refuse(no_index),
-    #{query => Query, cursors => Format}.
+    Fields = [Field || {Field, _Test} <- pairs(Where)] ++ [Field || {_, Field} <- [Sorted]],
+    #{query => Query, cursors => Format, fields => [{name(where, Its), Its} || Its <- Fields]}.
 
 -spec read(States :: boolean()) -> keys | data.
 read(true) -> data;
@@ -97,24 +109,28 @@ position(Cursor, Format) ->
         _ -> refuse({bad_option, 'after', Cursor, Expected})
     end.
 
--spec order(term()) -> holt_store:order().
-order(None) when None =:= []; None =:= nil; None =:= none ->
+-spec order({asc | desc, Field :: term()} | none) -> holt_store:order().
+order(none) -> none;
+order({Direction, Field}) -> {Direction, name(order_by, Field)}.
+
+-spec sorted_by(term()) -> {asc | desc, Field :: term()} | none.
+sorted_by(None) when None =:= []; None =:= nil; None =:= none ->
     none;
-order([One]) when not is_list(One) ->
-    order(One);
-order({Direction, Field}) when Direction =:= asc; Direction =:= desc ->
-    {Direction, name(order_by, Field)};
-order(Field) when is_atom(Field); is_binary(Field) ->
-    order({asc, Field});
-order(Other) ->
+sorted_by([One]) when not is_list(One) ->
+    sorted_by(One);
+sorted_by({Direction, Field}) when Direction =:= asc; Direction =:= desc ->
+    {Direction, Field};
+sorted_by(Field) when is_atom(Field); is_binary(Field) ->
+    {asc, Field};
+sorted_by(Other) ->
     refuse({bad_option, order_by, Other, "one field, [{asc, Field}] or [{desc, Field}]"}).
 
--spec conditions(term()) -> [test()].
-conditions(Map) when is_map(Map) ->
-    conditions(maps:to_list(Map));
-conditions(Pairs) when length(Pairs) =< ?CONDITIONS_MAX ->
-    lists:flatmap(fun condition/1, Pairs);
-conditions(Other) ->
+-spec pairs(Where :: term()) -> list().
+pairs(Map) when is_map(Map) ->
+    pairs(maps:to_list(Map));
+pairs(Pairs) when length(Pairs) =< ?CONDITIONS_MAX ->
+    Pairs;
+pairs(Other) ->
     refuse({bad_option, where, Other, "a map or list of at most 100 fields with their tests"}).
 
 -spec condition(term()) -> [test(), ...].

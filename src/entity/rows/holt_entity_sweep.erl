@@ -4,7 +4,7 @@
 %% rests as long as it has worked, so it slows down with the store.  Runs in the caller.
 -module(holt_entity_sweep).
 
--export([run/2]).
+-export([run/2, run_parts/2]).
 
 -export_type([failed/0]).
 
@@ -18,22 +18,31 @@
 
 -spec run(Read :: data | versions | tokens, visit()) -> result().
 run(Read, Visit) ->
-    First = holt_entity_query:all(data, ?PAGE),
-    pages(First#{read := Read}, Visit, #{count => 0, first => []}).
+    run_parts(Read, [{none, Visit}]).
 
--spec pages(holt_store:query(), visit(), holt_entity:not_indexed()) -> result().
+%% @doc Like {@link run/2}, from each of these positions in turn.  A short page ends a part.
+-spec run_parts(Read :: data | versions | tokens, [{holt_store:position() | none, visit()}]) ->
+    result().
+run_parts(Read, Parts) ->
+    All = (holt_entity_query:all(data, ?PAGE))#{read := Read},
+    Part = fun({After, Visit}, Report) -> pages(All#{'after' := After}, Visit, Report) end,
+    case lists:foldl(Part, #{count => 0, first => []}, Parts) of
+        #{count := 0} -> ok;
+        Report -> {error, Report}
+    end.
+
+-spec pages(holt_store:query(), visit(), Report) -> Report when
+    Report :: holt_entity:not_indexed().
 pages(Query, Visit, #{count := Count, first := First}) ->
     BeganMs = holt_deadline:now_ms(),
     {Rows, Failed} = Visit(Query),
     Report = #{
         count => Count + length(Failed), first => lists:sublist(First ++ Failed, ?REPORTED_MAX)
     },
-    case {length(Rows) < ?PAGE, Report} of
-        {true, #{count := 0}} ->
-            ok;
-        {true, _} ->
-            {error, Report};
-        {false, _} ->
+    case length(Rows) < ?PAGE of
+        true ->
+            Report;
+        false ->
             ok = timer:sleep(holt_deadline:now_ms() - BeganMs),
             #{key := Last} = lists:last(Rows),
             pages(Query#{'after' := {<<>>, Last}}, Visit, Report)

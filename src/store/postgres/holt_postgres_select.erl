@@ -172,6 +172,7 @@ from(#{kind := Kind, quoted_table := Table}, #{order_by := Order, 'after' := Aft
 conditions(#{where := Where, order_by := Order} = Query) ->
     [
         [" AND fields IS NOT NULL" || Where =/= [] orelse Order =/= none],
+        [[" AND key <= ", {parameter, Key}] || #{last_key := Key} <- [Query]],
         [[" AND ", condition(Condition)] || Condition <- Where, not is_implied(Condition, Query)],
         [[" AND ", rank(Name), " ~ ", text(Form)] || {Name, Form} <- maps:get(forms, Query, [])]
     ].

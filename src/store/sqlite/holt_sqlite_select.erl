@@ -23,7 +23,7 @@ select(Handle, Query) ->
 read(_Db, [], _Handle, _Query) ->
     [];
 read(Db, [{Tests, OrderBy} | Parts], #{kind := Kind} = Handle, #{limit := Limit} = Query) ->
-    {Texts, Values} = lists:unzip([{"kind = ?", [Kind]} | has_fields(Query) ++ Tests]),
+    {Texts, Values} = lists:unzip([{"kind = ?", [Kind]} | bounds(Query) ++ Tests]),
     Sql = [
         ["SELECT key, due, token, ", rank_column(Query), ", ", data_column(Query)],
         [" FROM holt_store", indexed_by(Handle, Query), " WHERE ", lists:join(" AND ", Texts)],
@@ -51,6 +51,10 @@ rank_column(#{order_by := {_Direction, Field}}) -> rank(Field).
 -spec data_column(holt_store:query()) -> iodata().
 data_column(#{read := Read}) ->
     ["CASE WHEN due <= ? OR due & 255 = 255 THEN data", [" ELSE data" || Read =/= keys], " END"].
+
+-spec bounds(holt_store:query()) -> [test()].
+bounds(Query) ->
+    has_fields(Query) ++ [{"key <= ?", [{blob, Key}]} || #{last_key := Key} <- [Query]].
 
 -spec has_fields(holt_store:query()) -> [test()].
 has_fields(#{where := [], order_by := none}) -> [];

@@ -309,7 +309,7 @@ reindex_fills_and_repairs_the_fields(Config) ->
     Odd = #{b => -1.0e-7, aa => <<(list_to_binary(lists:seq(1, 127)))/binary, "é"/utf8>>, c => nil},
     put_all([{Id, Odd#{v => Id}} || Id <- lists:seq(1, 250)]),
     start(#{}),
-    ?assertEqual([1], listed(#{order_by => v})),
+    ?assertExit({{needs_reindex, v}, _}, listed(#{order_by => v})),
     Tokens = "SELECT key, token FROM holt_store WHERE lease_until IS NULL ORDER BY key",
     Before = sql(Config, Tokens),
     ?assertEqual(ok, holt_entity:reindex(?LOT)),
@@ -406,8 +406,9 @@ three_pages(Options) ->
     Next = fun(_, Cursor) -> listed_page(Options#{'after' => Cursor}) end,
     lists:mapfoldl(Next, none, [1, 2, 3]).
 
-%% A page is one statement.
+%% A page is one statement, once the first query has checked its fields.
 plan_of_page(Config, Options) ->
+    _ = listed_page(Options),
     Sent = statements(fun() -> listed_page(Options) end),
     [{Sql, Parameters}] = [Page || {Text, _} = Page <- Sent, nomatch =:= re:run(Text, "pg_index")],
     explain(Config, Sql, Parameters).
