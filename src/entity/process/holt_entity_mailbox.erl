@@ -28,6 +28,10 @@
 %% would scan the mailbox again, and so these events come twice.
 -spec survey(NowMs :: integer()) -> [holt_entity_machine:event()].
 survey(Now) ->
+    holt_entity_heap:uncounted(fun() -> look_through(Now) end).
+
+-spec look_through(NowMs :: integer()) -> [holt_entity_machine:event()].
+look_through(Now) ->
     {messages, Messages} = process_info(self(), messages),
     #contents{calls = Calls, last_call = Last, stored = Stored, events = Events} =
         lists:foldl(fun note/2, #contents{}, Messages),

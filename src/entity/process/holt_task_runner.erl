@@ -182,7 +182,8 @@ run(#runner{config = #{name := Type} = Config, source = Source} = Runner) ->
     #{timeout := Timeout} = Runner#runner.task,
     Began = erlang:monotonic_time(),
     ok = emit(task_start, #{count => 1}, #{}, Runner),
-    Worker = spawn_link(?MODULE, work, [self(), Runner]),
+    Options = [link | holt_entity_heap:task_options(Config)],
+    Worker = spawn_opt(?MODULE, work, [self(), Runner], Options),
     Entry = holt_running_tasks:add(Type, {Runner#runner.id, Runner#runner.name}, Timeout, Worker),
     ok = holt_entity_lease:note_task(Config),
     End = watch(Worker, none, Timeout, Runner),
@@ -231,7 +232,7 @@ emit(Event, Measurements, Metadata, #runner{config = #{name := Type}, task = Tas
 -spec crashed(Reason :: term(), #runner{}) -> {failed, Why :: term()}.
 crashed(Reason, #runner{config = #{name := Type}, task = #{call := Call}}) ->
     {_Module, _Function, Arguments} = binary_to_term(Call),
-    Why = holt_entity_redaction:failure({crashed, Reason}, Type, {stored, Arguments}),
+    Why = holt_entity_redaction:outcome({crashed, Reason}, Type, Arguments),
     case erlang:external_size(Why) of
         Bytes when Bytes > ?REASON_BYTES_MAX ->
             {crashed, Outline} = holt_entity_redaction:without_data(Why),
@@ -272,8 +273,9 @@ note_result({returned, _Outcome}, Carrier) -> Carrier;
 note_result({failed, Why}, Carrier) -> holt_entity_carrier:note_result({error, Why}, Carrier).
 
 -spec call(#runner{}) -> {returned, Outcome :: binary()} | {failed, Why :: term()}.
-call(#runner{task = #{call := Call}} = Runner) ->
-    {Module, Function, Arguments} = binary_to_term(Call),
+call(#runner{config = #{name := Type}, id = Id, task = #{call := Call}} = Runner) ->
+    {Module, Function, Stored} = binary_to_term(Call),
+    Arguments = holt_entity_structs:complete(Stored, {Type, Id}),
     try apply(Module, Function, Arguments) of
         Result -> {returned, term_to_binary({ok, Result}, [{minor_version, 2}])}
     catch

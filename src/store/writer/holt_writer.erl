@@ -14,6 +14,7 @@
 %% For spawn
 -export([perform/2, await_read/3]).
 
+-include_lib("kernel/include/logger.hrl").
 -include("../core/holt_writer.hrl").
 
 %% The writer and a statement handle one small save in this heap without a garbage collection.
@@ -157,12 +158,35 @@ handle_info({timeout, _, Timer}, Data) ->
 handle_info({'DOWN', _, process, Entity, Reason}, #data{flushes = Flushes} = Data) ->
     Event =
         case Reason of
-            killed -> {killed, Entity};
-            _ -> {exited, Entity}
+            killed ->
+                ok = log_kill(holt_writer_core:find(Entity, Data#data.core)),
+                {killed, Entity};
+            _ ->
+                {exited, Entity}
         end,
     {noreply, step(Event, Data#data{flushes = maps:remove(Entity, Flushes)})};
 handle_info(_Message, Data) ->
     {noreply, Data}.
+
+%% The VM gives no other reason for a heap that is over its limit.  A node that stops kills the
+%% entities that hang, and logs that itself.
+-spec log_kill({ok, #profile{}, holt_store:key()} | error) -> ok.
+log_kill({ok, #profile{type = Type}, Key}) when Type =/= none ->
+    MaySay = not holt_node_stop:is_stopping() andalso holt_log:may_say(Type, states, killed),
+    case MaySay andalso holt_entity_key:decode(Key) of
+        {ok, Id} ->
+            ?LOG_ERROR(
+                "holt: entity ~ts ~ts was killed, and keeps its stored state; if no process has "
+                "killed it, its heap has exceeded max_heap_bytes; fix its callbacks, or raise that "
+                "option",
+                [holt_error:name(Type), holt_error:show(Id, 10)],
+                holt_log:meta(Type, #{id => Id, entity => Type, entity_id => Id})
+            );
+        _ ->
+            ok
+    end;
+log_kill(_NoEntity) ->
+    ok.
 
 %% @private
 -spec perform(holt_writer_lanes:work(), [holt_entity_store:call(), ...]) -> no_return().

@@ -1,15 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-Code.require_file("../support/manual_helper.exs", __DIR__)
-
 defmodule Holt.HeapLimitTest do
-  @moduledoc "Follows the troubleshooting guide for a handler that exhausts its node's memory."
+  @moduledoc "A handler that would exhaust its node's memory, with default options."
   use ExUnit.Case
 
   alias Holt.Test
 
-  # A node with these arguments halts when it needs more than 600 MB.
-  @small ~w(+MMscs 600 +MMsco true +MMscrpm false +Musac false -env ERL_CRASH_DUMP_SECONDS 0)c
-  @unlimited "def init(_id), do: {:ok, []}"
+  # A node with these arguments halts when it needs more than 1,500 MB.
+  @small ~w(+MMscs 1500 +MMsco true +MMscrpm false +Musac false -env ERL_CRASH_DUMP_SECONDS 0)c
   @work [cast: :cast, unnamed: {:alarm, 0}, named: {:alarm, :report, 0}]
 
   @moduletag timeout: 300_000
@@ -18,30 +15,29 @@ defmodule Holt.HeapLimitTest do
     dir = Path.join(System.tmp_dir!(), "holt-heap-#{System.pid()}")
     File.mkdir!(dir)
     on_exit(fn -> File.rm_rf!(dir) end)
-    [%{code: limited}] = Holt.Manual.blocks("docs/guides/troubleshooting.md", "heap_limit")
     cluster = Lab.cluster(1, args: @small)
-    [cluster: cluster, limited: limited, path: Path.join(dir, "holt.db")]
+    [cluster: cluster, path: Path.join(dir, "holt.db")]
   end
 
   @tag :extended
-  test "a cast kills each node that starts, until one has the limit", context do
+  test "without the limit a cast kills each node that starts, until one has it", context do
     [first] = context.cluster.nodes
-    deploy(first, @unlimited, context)
+    deploy(first, %{max_heap_bytes: :infinity}, context)
     :ok = call(first, :cast, {:begin, :cast})
     await_halt(first)
 
     second = Test.add_node(context.cluster)
-    deploy(second, @unlimited, context)
+    deploy(second, %{max_heap_bytes: :infinity}, context)
     await_halt(second)
 
     third = Test.add_node(context.cluster)
-    deploy(third, context.limited, context)
+    deploy(third, %{}, context)
     recover(third, :cast)
   end
 
-  test "with the limit, a call fails, and a cast or alarm can be discarded", context do
+  test "a call fails, and a cast or alarm can be discarded", context do
     [node] = context.cluster.nodes
-    deploy(node, context.limited, context)
+    deploy(node, %{}, context)
     Lab.set(node, :grow, true)
     assert call(node, :call, :grow) == {:exit, {:outcome_unknown, :killed}}
 
@@ -72,21 +68,21 @@ defmodule Holt.HeapLimitTest do
   defp call(node, id, request),
     do: Test.call(node, Lab, :attempt, [Holt.Entity, :call, [Report, id, request, 60_000]])
 
-  defp deploy(node, callbacks, context) do
+  defp deploy(node, options, context) do
     {:ok, _} = Test.call(node, Application, :ensure_all_started, [:elixir])
-    Test.call(node, Code, :compile_string, [source(callbacks)])
-    type = :holt_entity.child_spec(Report, %{store: :holt_ct_sqlite.store(context.path)})
+    Test.call(node, Code, :compile_string, [source()])
+    store = :holt_ct_sqlite.store(context.path)
+    type = :holt_entity.child_spec(Report, Map.put(options, :store, store))
     {:ok, _} = Test.call(node, DynamicSupervisor, :start_child, [Lab.Local, type])
     Lab.ready([node], [Report])
   end
 
-  defp source(callbacks) do
+  defp source do
     """
     defmodule Report do
       use Holt.Entity
 
-      #{callbacks}
-
+      def init(_id), do: {:ok, []}
       def handle_call({:begin, :cast}, _, _), do: {:reply, cast(Holt.Entity.id(), :grow), [:begun]}
       def handle_call({:begin, alarm}, _, _), do: {:reply, :ok, [:begun], alarm}
       def handle_call(:read, _, state), do: {:reply, state, state}
@@ -97,7 +93,7 @@ defmodule Holt.HeapLimitTest do
 
       defp grow do
         Lab.await(fn -> Application.get_env(:lab, :grow) end)
-        {:noreply, length(for n <- 1..100_000, do: Tuple.duplicate(n, 1000))}
+        {:noreply, length(for n <- 1..200_000, do: Tuple.duplicate(n, 1000))}
       end
     end
     """
