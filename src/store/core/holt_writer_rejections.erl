@@ -9,6 +9,9 @@
 %% The same goes for an alarm in whose handler the entity was killed, as by `max_heap_size'.  Only
 %% the successor can store its pause.  If that one loads before the writer has seen the exit, the
 %% handler runs once more.
+%%
+%% Any other kill, and the rejection of a request that is not repeated, has the source `none'.  It
+%% fails no request, but shows {@link holt_entity_tasks} that the entity has crashed.
 -module(holt_writer_rejections).
 
 -export([new/0, add/4, take/2]).

@@ -23,6 +23,7 @@ all() ->
     NeedPostgres = [
         task_starts_after_its_write,
         outage_uses_no_attempt,
+        rejected_change_is_a_crash,
         outcome_outlasts_a_slow_store,
         outcomes_share_writes,
         starts_share_writes,
@@ -50,7 +51,8 @@ cases() ->
         old_task_restarts_at_the_next_poll,
         running_task_keeps_its_entity,
         waiting_task_makes_way,
-        task_that_crashes_its_entity_is_stuck,
+        crashes_use_attempts_from_the_ninth_restart,
+        waits_for_a_place_are_no_restarts,
         stop_waits_for_a_task,
         killed_runner_is_not_counted,
         runner_killed_in_a_stop_uses_no_attempt,
@@ -187,16 +189,24 @@ outcome_outlasts_a_slow_store(_Config) ->
     wait_until(fun() -> outcomes(a) =/= [] orelse starts() =/= [] end),
     ?assertEqual({[{t, {ok, done}}], []}, {outcomes(a), starts()}).
 
+%% After so many restarts a crash would use the only attempt.
 outage_uses_no_attempt(_Config) ->
     start(#{}),
-    ok = act(a, ?ONCE),
-    {Worker, a, RequestId} = received(started),
+    {Worker, a, RequestId} = begin_restarted(a, #{}),
     ok = holt_ct_postgres:fault({through, fun(_, _, _) -> {error, [{code, <<"58030">>}]} end}),
     ?assertExit(_, holt_entity:call(?E, a, {add, n}, 1000)),
     await_exit(Worker),
     ok = holt_ct_postgres:fault(none),
     {Next, a, RequestId} = received(started),
     finish(Next, a).
+
+rejected_change_is_a_crash(Config) ->
+    start(#{}),
+    {_Worker, a, _} = begin_restarted(a, #{}),
+    Check = <<"ALTER TABLE holt_store ADD CHECK (position('invalid'::bytea IN data) = 0)">>,
+    {ok, _} = holt_ct_writer:sql(Config, Check),
+    ?assertExit({{store_error, _}, _}, call(a, {set, invalid, true})),
+    await_equal([{t, {error, {crashed, {entity_failed, rejected}}}}], fun() -> outcomes(a) end).
 
 %% The entity `b' shows that the time for each of these has come.
 running_task_keeps_its_entity(_Config) ->
@@ -224,25 +234,33 @@ waiting_task_makes_way(_Config) ->
     {Second, b, _} = received(started),
     finish(Second, b).
 
-%% Each call of tasks/1 stands in for the poller.
-task_that_crashes_its_entity_is_stuck(_Config) ->
-    start(#{poll_ms => ?HOUR}),
-    ok = act(a, ?ONCE),
-    Crash = fun(Handler) ->
+%% A stop, as in a deploy, is no crash.
+crashes_use_attempts_from_the_ninth_restart(_Config) ->
+    start(#{state_bytes_max => 10000}),
+    ok = act(a, {task, t, ?WORK, [{attempts, 3}]}),
+    Failures = fun(Cause) ->
         {Worker, a, _} = received(started),
-        Pid = holt_entity:whereis(?E, a),
-        Worker ! fun() -> {Handler(Pid), timer:sleep(infinity)} end,
-        await_exit(Pid),
-        tasks(a)
+        #{t := #{failures := Count}} = tasks(a),
+        _ = Cause(),
+        await_exit(Worker),
+        Count
     end,
-    Cast = fun(_Pid) -> holt_entity:cast(?E, a, fun(_State) -> error(progress) end) end,
-    [Crash(Cast) || _ <- lists:seq(1, 9)],
-    ?assertMatch(#{kind := task, attempts := 9, last_error := {crashed, {progress, _}}}, stuck(t)),
-    ok = holt_entity:retry_cast(?E, map_get(ref, stuck(t))),
-    ?assertEqual(#{t => #{status => waiting, failures => 0}}, Crash(fun(P) -> exit(P, kill) end)),
-    ?assertMatch(#{attempts := 10, last_error := interrupted}, stuck(t)),
-    ok = act(a, {task, t, cancel}),
+    Crash = fun() -> holt_entity:cast(?E, a, fun(_State) -> error(progress) end) end,
+    Stop = fun() -> holt_entity:stop(?E, a) end,
+    Kill = fun() -> exit(holt_entity:whereis(?E, a), kill) end,
+    Grow = fun() -> catch call(a, {set, rows, <<0:80000>>}) end,
+    Causes = lists:duplicate(8, Crash) ++ [Stop, Crash, Kill, Grow],
+    ?assertEqual(lists:duplicate(10, 0) ++ [1, 2], lists:map(Failures, Causes)),
+    Outcome = {error, {crashed, {entity_failed, state_too_large}}},
+    await_equal([{t, Outcome}], fun() -> outcomes(a) end),
     ?assertEqual({#{}, [], []}, {tasks(a), holt_entity:stuck(?E), starts()}).
+
+waits_for_a_place_are_no_restarts(_Config) ->
+    start(#{}),
+    {_Worker, a, _} = begin_restarted(a, #{waits => 1}),
+    ?assertExit({{crashed, _}, _}, ask(a, fun() -> error(other_handler) end)),
+    obey(fun() -> done end),
+    await_equal([{t, {ok, done}}], fun() -> outcomes(a) end).
 
 stop_waits_for_a_task(_Config) ->
     start(#{handoff_ms => ?HOUR}),
@@ -658,6 +676,12 @@ leave_task(Id) ->
     {_Worker, Id, RequestId} = received(started),
     ok = holt_entity:stop(?E, Id),
     RequestId.
+
+%% Starts a task with one attempt that has been restarted eight times.
+begin_restarted(Id, Changes) ->
+    Task = (stored_task(waiting))#{call := term_to_binary(?WORK), attempts := 1, delays := 8},
+    store_tasks(Id, #{t => maps:merge(Task, Changes)}),
+    received(started).
 
 stored_task(Stage) ->
     #{

@@ -18,6 +18,8 @@
 -define(OUTAGE_MS, 300000).
 %% Outcomes run ahead of a call only if at most so many wait.
 -define(FEW, 8).
+%% A crash of the entity uses an attempt only after so many restarts.
+-define(FREE_RESTARTS, 8).
 
 %% What a copy should know of a task.
 -record(known, {failures = 0, outcome = none, not_before = 0}).
@@ -181,6 +183,11 @@ effect({reply, {_, Ref}, {ok, Answer, _}}, Copy) when
     ?ENSURE(not IsPoll orelse map_size(runners(Copy)) =:= 0, {task_not_watched, Copy});
 effect({emit, {alarm_paused, {task, Name}, _, _, _}}, Copy) ->
     erase({is_undelivered, Copy, maps:get(Name, ids(Copy), none)});
+effect({emit, {task_failed, Name, {crashed, {entity_failed, _}} = Why, _}}, Copy) ->
+    Id = map_get(Name, ids(Copy)),
+    #{Name := #{delays := Delays} = Task} = fetch({written_tasks, Copy}, get({loaded_tasks, Copy})),
+    ?ENSURE(Delays - maps:get(waits, Task, 0) >= ?FREE_RESTARTS, {restart_uses_attempt, Id}),
+    fails(Copy, Id, Why);
 effect({exit, Reason}, Copy) ->
     ?ENSURE(map_size(runners(Copy)) =:= 0, {task_outlives_entity, Copy}),
     case get({interrupted_ms, Copy}) of
