@@ -1,6 +1,6 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Keeps what an entity's `format_status/1' hides out of its failures.
+%% @doc Keeps an entity's state, or what its `format_status/1' hides, out of its failures.
 %%
 %% A reason or a stack trace often has the state or the message in it, whole or in part, or printed
 %% into a text.  The secrets are their atoms, numbers and strings that `format_status/1' has left
@@ -10,9 +10,14 @@
 %%
 %% A map may be the next state, with secrets that are not known yet.  So it stays only if it has no
 %% field that is hidden, and only in a reason that the user's code has built.
+%%
+%% Without that function the whole state is secret, unless the log level is `debug', as for a
+%% GenServer in Elixir.  Callers match on atoms, which are also the kinds of errors.  So the state's
+%% atoms are then hidden only where an error quotes a value.  A handler's message stays in its
+%% frame.
 -module(holt_entity_redaction).
 
--export([failure/3, status/2, message/2, without_data/1]).
+-export([failure/3, outcome/3, status/2, message/2, without_data/1]).
 
 -export_type([subjects/0]).
 
@@ -48,6 +53,8 @@
     'Elixir.Protocol.UndefinedError',
     'Elixir.WithClauseError'
 ]).
+%% These atoms say what has failed, even if a state has them too.
+-define(KINDS, [ok, error, bad_task | ?QUOTING_ERRORS]).
 -define(HAS_DATA(Why),
     ({element(1, Why), tuple_size(Why)} =:= {crashed, 2} orelse
         {element(1, Why), tuple_size(Why)} =:= {bad_task, 3} orelse
@@ -58,7 +65,9 @@
     texts :: #{binary() => []},
     joined :: binary(),
     %% The keys whose values are hidden.  With `all', every map is.
-    fields :: #{term() => []} | all
+    fields :: #{term() => []} | all,
+    %% The atoms that are hidden only in quoted values, for a module without `format_status/1'.
+    quoted = none :: #{atom() => []} | none
 }).
 
 %% `stored': the state is still in its stored form, which `format_status/1' does not expect.
@@ -66,13 +75,24 @@
 
 %% @doc Returns a failure as it may be logged.  The caller gets the same, since it may log its exit.
 -spec failure(holt_entity:failure() | term(), module(), subjects()) -> term().
+failure({bad_task, _Name, {undefined_function, _}} = OnlyCode, _Module, _Subjects) ->
+    OnlyCode;
 failure(Why, Module, Subjects) when ?HAS_DATA(Why) ->
-    case holt_entity_code:is_defined(Module, format_status, 1) of
-        true -> redact(Why, Module, Subjects);
-        false -> Why
+    case {holt_entity_code:is_defined(Module, format_status, 1), logger:allow(debug, ?MODULE)} of
+        {true, _} -> redact(Why, Module, Subjects);
+        {false, true} -> Why;
+        {false, false} -> hide_state(Why, Subjects)
     end;
 failure(Why, _Module, _Subjects) ->
     Why.
+
+%% @doc Returns the failure of a task as its entity gets it, which no log level changes.
+-spec outcome(holt_entity:failure(), module(), Arguments :: [term()]) -> holt_entity:failure().
+outcome(Why, Module, Arguments) ->
+    case holt_entity_code:is_defined(Module, format_status, 1) of
+        true -> redact(Why, Module, {stored, Arguments});
+        false -> Why
+    end.
 
 %% @doc Returns what a module shows of a status.  A function that fails has shown nothing.
 -spec status(Status :: map(), module()) -> map().
@@ -147,6 +167,56 @@ redact(BadReturn, Module, Subjects) ->
         Subjects -> BadReturn;
         _ -> scrub_failure(BadReturn, without_maps(secrets(Subjects, Shown)))
     end.
+
+-spec hide_state(holt_entity:failure(), subjects()) -> holt_entity:failure().
+hide_state(Why, {stored, State}) ->
+    scrub_failure(Why, without_maps(of_state(State)));
+hide_state({crashed, _} = Why, Subjects) ->
+    scrub_failure(Why, of_state(maps:get(state, Subjects, undefined)));
+hide_state(BadReturn, Subjects) ->
+    scrub_failure(BadReturn, as_quoted(of_state(maps:get(state, Subjects, undefined)))).
+
+-spec of_state(State :: term()) -> #secrets{}.
+of_state(State) ->
+    Empty = #secrets{texts = #{}, joined = <<>>, fields = #{}, quoted = #{}},
+    #secrets{texts = Texts} = Secrets = collect(State, Empty),
+    Secrets#secrets{joined = iolist_to_binary(maps:keys(Texts))}.
+
+%% A state of the largest size has to fit into the heap beside this, so it builds no lists.
+-spec collect(term(), #secrets{}) -> #secrets{}.
+collect(Atom, #secrets{quoted = Quoted} = Secrets) when is_atom(Atom) ->
+    Secrets#secrets{quoted = Quoted#{Atom => []}};
+collect(Tuple, Secrets) when is_tuple(Tuple) ->
+    lists:foldl(fun collect/2, Secrets, tuple_to_list(Tuple));
+collect(#{} = Map, Secrets) ->
+    Add = fun
+        (Key, _Value, Found) when Key =:= '__struct__'; Key =:= '__exception__' ->
+            Found;
+        (Field, Value, #secrets{fields = Fields} = Found) when is_atom(Field) ->
+            collect(Value, Found#secrets{fields = Fields#{Field => []}});
+        (Key, Value, Found) ->
+            collect(Value, collect(Key, Found))
+    end,
+    maps:fold(Add, Secrets, Map);
+collect([_ | _] = List, Secrets) ->
+    case io_lib:printable_latin1_list(List) of
+        true -> collect(unicode:characters_to_binary(List), Secrets);
+        false -> collect_elements(List, Secrets)
+    end;
+collect(Leaf, #secrets{texts = Texts} = Secrets) ->
+    Secrets#secrets{texts = maps:merge(Texts, maps:from_keys(texts(Leaf, []), []))}.
+
+-spec collect_elements(maybe_improper_list() | term(), #secrets{}) -> #secrets{}.
+collect_elements([Head | Tail], Secrets) -> collect_elements(Tail, collect(Head, Secrets));
+collect_elements(End, Secrets) -> collect(End, Secrets).
+
+%% Returns the secrets for a value that the code had at hand.
+-spec as_quoted(#secrets{}) -> #secrets{}.
+as_quoted(#secrets{quoted = none} = Secrets) ->
+    without_maps(Secrets);
+as_quoted(#secrets{texts = Texts, quoted = Quoted} = Secrets) ->
+    Atoms = texts(list_to_tuple(maps:keys(maps:without(?KINDS, Quoted))), []),
+    without_maps(Secrets#secrets{texts = maps:merge(Texts, maps:from_keys(Atoms, []))}).
 
 -spec secrets(Subjects :: map(), Shown :: map()) -> #secrets{}.
 secrets(Subjects, Shown) ->
@@ -226,17 +296,17 @@ scrub_failure(Why, Secrets) ->
 -spec scrub(term(), Depth :: non_neg_integer(), #secrets{}) -> term().
 scrub(_Term, 0, _Secrets) ->
     hidden;
-scrub([{Module, Function, _, Location} | _] = Stack, _Depth, _Secrets) when
+scrub([{Module, Function, _, Location} | _] = Stack, _Depth, Secrets) when
     is_atom(Module), is_atom(Function), is_list(Location), length(Stack) > 0
 ->
-    lists:filtermap(fun frame/1, Stack);
+    lists:filtermap(fun(Frame) -> frame(Frame, Secrets) end, Stack);
 scrub(Tuple, Depth, Outer) when tuple_size(Tuple) > 0, tuple_size(Tuple) =< ?TUPLE_SIZE_MAX ->
     Secrets = within(element(1, Tuple), Outer),
     list_to_tuple([scrub(Element, Depth - 1, Secrets) || Element <- tuple_to_list(Tuple)]);
 scrub(#{'__exception__' := true, '__struct__' := Error} = Exception, Depth, Outer) ->
     Secrets = within(Error, Outer),
     Field = fun
-        ('__struct__', Name) -> Name;
+        (Key, Kind) when Key =:= '__struct__'; Key =:= '__exception__' -> Kind;
         (message, Text) when is_binary(Text) -> unless_secret(Text, <<"(hidden)">>, Secrets);
         (_Name, Value) -> scrub(Value, Depth - 1, Secrets)
     end,
@@ -247,18 +317,30 @@ scrub(Value, _Depth, Secrets) ->
 -spec within(Error :: term(), #secrets{}) -> #secrets{}.
 within(Error, Secrets) ->
     case lists:member(Error, ?QUOTING_ERRORS) of
-        true -> without_maps(Secrets);
+        true -> as_quoted(Secrets);
         false -> Secrets
     end.
 
 %% The `error_info' of a location may quote the arguments.
--spec frame(term()) -> {true, tuple()} | false.
-frame({Module, Function, Arguments, Location}) when length(Arguments) >= 0 ->
-    frame({Module, Function, length(Arguments), Location});
-frame({Module, Function, Arity, Location}) when is_integer(Arity), length(Location) >= 0 ->
-    {true, {Module, Function, Arity, [At || {Key, _} = At <- Location, Key =/= error_info]}};
-frame(_Other) ->
+-spec frame(term(), #secrets{}) -> {true, tuple()} | false.
+frame({Module, Function, Arguments, Location}, Secrets) when
+    is_integer(Arguments) orelse length(Arguments) >= 0, length(Location) >= 0
+->
+    Place = [At || {Key, _} = At <- Location, Key =/= error_info],
+    {true, {Module, Function, arguments(Function, Arguments, Secrets), Place}};
+frame(_Other, _Secrets) ->
     false.
+
+%% Nothing else shows which message a handler has had no clause for.
+-spec arguments(Function :: atom(), [term()] | arity(), #secrets{}) -> [term()] | arity().
+arguments(Function, [Message | Others], #secrets{quoted = #{}} = Secrets) when
+    Function =:= handle_call; Function =:= handle_cast; Function =:= handle_info
+->
+    [scrub(Message, ?DEPTH_MAX, Secrets) | [hidden || _ <- Others]];
+arguments(_Function, Arguments, _Secrets) when is_list(Arguments) ->
+    length(Arguments);
+arguments(_Function, Arity, _Secrets) ->
+    Arity.
 
 -spec unless_secret(Value :: term(), Replacement :: term(), #secrets{}) -> term().
 unless_secret(Value, Replacement, Secrets) ->
