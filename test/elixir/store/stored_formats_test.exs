@@ -48,6 +48,9 @@ defmodule Holt.StoredFormatsTest do
   test "table 2 keeps its index, and a reindex mends the fields that a rollback left", %{db: db} do
     restore(db, "table_2.sql")
     start(db, @lot, %{index: true})
+    assert {{:needs_reindex, :price}, _} = catch_exit(by_price())
+    # Without that check, a query shows the fields as they were stored.
+    :ok = :holt_entity_coverage.accept(@lot, [:any, "price"])
     assert Enum.take(by_price(), 3) == [{3, %{price: 9}}, {4, %{price: 5}}, {5, %{price: 5}}]
 
     assert :holt_entity.reindex(@lot) == :ok
