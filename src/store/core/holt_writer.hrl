@@ -37,6 +37,8 @@
 
 %% What the writer has to know of an entity type's store.
 -record(profile, {
+    %% The type of an entity, for the log.
+    type = none :: module() | none,
     id :: holt_entity_store:id(),
     store :: holt_entity_store:store(),
     %% The time limit of a statement.

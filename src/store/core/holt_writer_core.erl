@@ -15,7 +15,7 @@
 %% thus take all places for a whole round trip.  The others gather briefly, and get a spare one.
 -module(holt_writer_core).
 
--export([new/1, step/3]).
+-export([new/1, step/3, find/2]).
 
 -export_type([writer/0, event/0, effect/0, entity/0, statement_id/0]).
 
@@ -101,6 +101,14 @@ step(Event, Now, #writer{lanes = Before} = Writer) ->
     Published = [{publish, Store, Load} || {Store, Load} <- Changed],
     {Next#writer{effects = []}, Published ++ lists:reverse(Next#writer.effects)}.
 
+%% @doc Returns the profile and the key of an entity that has had a job.
+-spec find(entity(), writer()) -> {ok, #profile{}, holt_store:key()} | error.
+find(Entity, #writer{copies = Copies}) ->
+    case Copies of
+        #{Entity := Copy} -> {ok, holt_writer_entity:profile(Copy), holt_writer_entity:key(Copy)};
+        #{} -> error
+    end.
+
 -spec event(event(), #writer{}) -> #writer{}.
 event({submit, Entity, Profile, Key, Job}, Writer) ->
     Submit = fun(Copy) ->
@@ -117,10 +125,7 @@ event({announce, Entity, Source}, Writer) ->
     update(Entity, fun(Copy) -> {[], holt_writer_entity:announce(Source, Copy)} end, Writer);
 event({killed, Entity}, #writer{copies = Copies} = Writer) when is_map_key(Entity, Copies) ->
     Copy = map_get(Entity, Copies),
-    case holt_writer_entity:killed(Copy) of
-        none -> event({exited, Entity}, Writer);
-        Rejection -> event({exited, Entity}, remember(Rejection, Copy, Writer))
-    end;
+    event({exited, Entity}, remember(holt_writer_entity:killed(Copy), Copy, Writer));
 event({killed, _WithoutJobs}, Writer) ->
     Writer;
 %% Its waiting job is dropped, since a late load would fence its successor.

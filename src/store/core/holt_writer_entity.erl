@@ -147,8 +147,7 @@ announce(Source, Copy) ->
     Copy#copy{alarm = Source}.
 
 %% @doc Returns what the successor of a killed entity has to know.
--spec killed(copy()) -> holt_writer_rejections:rejection() | none.
-killed(#copy{alarm = none}) -> none;
+-spec killed(copy()) -> holt_writer_rejections:rejection().
 killed(#copy{alarm = Source}) -> {rejected, Source, {outcome_unknown, killed}}.
 
 %% @doc Drops a load that has not started.  One that is running is not repeated.
@@ -307,8 +306,6 @@ rejected(Reason, #copy{running = #job{author = entity}} = Copy) ->
     fail({store_error, Reason}, Copy);
 rejected(Reason, #copy{running = #job{author = several}} = Copy) ->
     roll_back(Reason, Copy);
-rejected(Reason, #copy{running = #job{author = {request, none}}} = Copy) ->
-    fail_author(Reason, Copy);
 rejected(Reason, #copy{running = #job{author = {request, Source}}} = Copy) ->
     {remember, {rejected, Source, {store_error, Reason}}, fail_author(Reason, Copy)}.
 
