@@ -30,7 +30,7 @@ entity_options(Config) -> options(words(Config)).
 
 %% @doc Returns the spawn options of a task.  The default limit suits a state, and not an export.
 -spec task_options(config()) -> [option()].
-task_options(#{max_heap_bytes := default}) -> [];
+task_options(#{rarely_read := #{max_heap_bytes := default}}) -> [];
 task_options(Config) -> options(words(Config)).
 
 -spec options(Words :: pos_integer() | infinity) -> [option()].
@@ -46,11 +46,11 @@ options(Words) ->
     end.
 
 -spec words(config()) -> pos_integer() | infinity.
-words(#{max_heap_bytes := infinity}) ->
+words(#{rarely_read := #{max_heap_bytes := infinity}}) ->
     infinity;
-words(#{max_heap_bytes := default, state_bytes_max := Bytes}) ->
+words(#{rarely_read := #{max_heap_bytes := default}, state_bytes_max := Bytes}) ->
     max(?DEFAULT_BYTES_MIN, ?STATE_FACTOR * Bytes) div erlang:system_info(wordsize);
-words(#{max_heap_bytes := Bytes}) ->
+words(#{rarely_read := #{max_heap_bytes := Bytes}}) ->
     Bytes div erlang:system_info(wordsize).
 
 %% @doc Returns whether the calling entity has to wait for its saves before the next callback.
