@@ -4,7 +4,7 @@ defmodule Holt.Discovery do
   Finds nodes and keeps this node connected to them. Discovery is off by default.
 
       # On a laptop or LAN
-      config :holt, gossip: true
+      config :holt, gossip: [secret: System.fetch_env!("GOSSIP_SECRET")]
 
       # On Kubernetes, with a headless service
       config :holt, discovery: [holt_discovery_dns: [query: "app.prod.svc.cluster.local"]]

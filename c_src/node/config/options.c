@@ -135,7 +135,7 @@ static const char usage[] =
   "  --gossip-ttl N            multicast hop limit (default: 1)\n"
   "  --gossip-interval-ms N    time between announcements (default: 1000)\n"
   "  --gossip-secret-file FILE file whose first line is the secret\n"
-  "                            (default: the cookie)\n";
+  "                            (required)\n";
 
 /*--------------------------------------------------------------------
  * Cookie and gossip secret */
@@ -268,7 +268,16 @@ gossip_complete(struct options *options)
     fputs("holtd: out of memory\n", stderr);
     return false;
   }
-  return gossip->secret_file == NULL || gossip_secret_read(gossip);
+  if (gossip->secret_file == NULL) {
+    fputs("holtd: gossip needs the secret of the cluster's nodes; add "
+          "--gossip-secret-file FILE or gossip_secret_file. In a rolling "
+          "deploy from nodes without a secret, set it to the cookie's value, "
+          "or old and new nodes do not meet. To change it later, restart holtd "
+          "with the new secret while the nodes list both\n",
+          stderr);
+    return false;
+  }
+  return gossip_secret_read(gossip);
 }
 
 static bool

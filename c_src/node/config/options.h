@@ -72,7 +72,7 @@ struct options_gossip {
   size_t addresses_count;
   char *interface; /* A name or an address; NULL: the routing table decides. */
   char *secret_file;
-  char *secret; /* NULL: the cookie. */
+  char *secret; /* What it says. */
   bool secret_exposed;
   uint8_t ttl;
   uint16_t port;

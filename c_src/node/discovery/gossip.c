@@ -42,8 +42,7 @@ static const struct {
   [GOSSIP_OVERSIZED] = { "oversized", "it is larger than 512 bytes" },
   [GOSSIP_MALFORMED] = { "malformed", "it is truncated or not a holt packet" },
   [GOSSIP_BAD_VERSION] = { "bad_version", "its format version is not 1" },
-  [GOSSIP_BAD_HMAC] = { "bad_hmac",
-                        "the sender has a different secret or cookie" },
+  [GOSSIP_BAD_HMAC] = { "bad_hmac", "the sender has a different secret" },
   [GOSSIP_STALE] = { "stale",
                      "it is a replay, or the clocks differ by more than 60 s" },
   [GOSSIP_REPLAYED] = { "replayed",
@@ -207,10 +206,9 @@ struct gossip *
 gossip_start(uv_loop_t *loop, const struct options *options,
              gossip_heard_fn heard, void *user)
 {
-  const char *const secret =
-    options->gossip.secret != NULL ? options->gossip.secret : options->cookie;
   struct gossip *const gossip = calloc(1, sizeof *gossip);
-  if (gossip == NULL || !gossip_key_derive(&gossip->key, secret)) {
+  if (gossip == NULL ||
+      !gossip_key_derive(&gossip->key, options->gossip.secret)) {
     free(gossip);
     return NULL;
   }

@@ -24,11 +24,12 @@ sources() ->
 gossip(false) ->
     [];
 gossip(true) ->
+    %% The error then explains the missing secret.
     gossip(#{});
 gossip(Options) ->
     case holt_options:merge(Options, #{}) of
         {ok, #{} = Map} -> [source([gossip], holt_gossip, Map)];
-        {error, _} -> refuse(gossip, Options, "true, false, or options as a map or keyword list")
+        {error, _} -> refuse(gossip, Options, "false, or options as a map or keyword list")
     end.
 
 -spec discovery(term()) -> [source()].
@@ -51,6 +52,7 @@ source(Path, Module, Options) ->
     case erlang:function_exported(Module, validate, 1) andalso Module:validate(Options) of
         false -> {Module, Options};
         {ok, Valid} -> {Module, Valid};
+        {error, {secret, missing, Expected}} -> refuse(Path ++ [secret], missing, Expected);
         {error, {secret, _, Expected}} -> refuse(Path ++ [secret], redacted, Expected);
         {error, {Key, Value, Expected}} -> refuse(Path ++ [Key], Value, Expected)
     end.

@@ -1,9 +1,11 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc A {@link holt_discovery} source in which nodes announce their names over UDP.
 %%
-%% Enable it with the application setting `{gossip, true}' or `{gossip, Options}':
+%% Enable it with the application setting `{gossip, Options}':
 %%
 %% <ul>
+%% <li>`secret' (required): the string that authenticates packets. Give each project its own. Any
+%%     host that receives a packet can test guesses offline, so it must be long and random.</li>
 %% <li>`addresses' (`["239.255.72.76"]'): the multicast, broadcast or unicast addresses to send
 %%     to, IPv4 or IPv6, as strings or tuples.</li>
 %% <li>`port' (24369): the UDP port. Nodes on one host can share it.</li>
@@ -11,8 +13,6 @@
 %%     decides, and IPv4 multicast falls back to the loopback if there is no route.</li>
 %% <li>`ttl' (1): the hop limit of multicast packets.</li>
 %% <li>`interval_ms' (1,000): the time between announcements.</li>
-%% <li>`secret': the string that authenticates packets; by default the cookie. Any host that
-%%     receives a packet can test guesses offline, so it must be long and random.</li>
 %% </ul>
 %%
 %% Gossip needs the application `crypto', and clocks that differ by less than a minute.
@@ -32,6 +32,13 @@
 
 %% A query is not answered within this time after an announcement.
 -define(ANSWER_US, 50000).
+
+-define(SECRET_EXPECTED,
+    "a long random string that only this project's nodes have, as in gossip: [secret: \"...\"]. "
+    "In a rolling deploy from nodes without a secret, set it to the cookie's value, or old and new "
+    "nodes do not meet. To change it later, list holt_gossip under discovery once with each secret "
+    "for one deploy, and remove the old one in the next"
+).
 
 -type drop() :: holt_gossip_packet:error() | holt_gossip_senders:error().
 
@@ -71,7 +78,7 @@ schema() ->
         {interface, default, {parse, fun interface/1}, "an interface's name or IP address"},
         {ttl, 1, {integer, 0, 255}},
         {interval_ms, 1000, {integer, 100, 60000}},
-        {secret, fun cookie/0, {parse, fun secret/1}, "a non-empty string or binary"}
+        {secret, required, {parse, fun secret/1}, ?SECRET_EXPECTED}
     ].
 
 -spec address(term()) -> inet:ip_address().
@@ -96,31 +103,22 @@ interface(Value) ->
 secret(<<_, _/binary>> = Secret) -> fun() -> Secret end;
 secret(Text) when is_list(Text) -> secret(unicode:characters_to_binary(Text)).
 
--spec cookie() -> binary().
-cookie() ->
-    atom_to_binary(erlang:get_cookie()).
-
--spec key(map()) -> fun(() -> binary()).
-key(#{secret := Secret}) ->
-    Key = holt_gossip_packet:key(Secret()),
-    fun() -> Key end.
-
 %%--------------------------------------------------------------------
 %% Announcing
 
 %% @private
 -spec init(map()) -> {ok, state()}.
-init(Options) ->
-    {ok, #state{options = Options, key = key(Options)}}.
+init(#{secret := Secret} = Options) ->
+    Key = holt_gossip_packet:key(Secret()),
+    {ok, #state{options = Options, key = fun() -> Key end}}.
 
 %% @private
 -spec poll(state()) -> {holt_discovery:result(), pos_integer(), state()}.
 poll(#state{options = #{interval_ms := IntervalMs}} = State) when node() =:= nonode@nohost ->
     {{error, not_distributed}, min(IntervalMs, 1000), State#state{polls = 0}};
-poll(#state{options = #{interval_ms := IntervalMs} = Options, polls = Polls} = State) ->
+poll(#state{options = #{interval_ms := IntervalMs}, polls = Polls} = State) ->
     Senders = holt_gossip_senders:expire(now_us(), State#state.senders),
-    %% The cookie may have changed.
-    Current = State#state{key = key(Options), senders = Senders, polls = Polls + 1},
+    Current = State#state{senders = Senders, polls = Polls + 1},
     IsQuery = Polls < ?QUERIES,
     {Results, Next} = announce(IsQuery, Current),
     case {IsQuery, lists:member(ok, Results)} of
@@ -206,7 +204,7 @@ handle_info(_Other, State) ->
 -spec received(binary(), inet:ip_address(), state()) -> {holt_discovery:result(), state()}.
 received(Bytes, From, #state{key = Key} = State) ->
     Own = atom_to_binary(node()),
-    %% Without distribution the cookie is `nocookie', which authenticates nothing.
+    %% A node without a name can neither answer nor connect.
     case is_alive() andalso State#state.polls > 0 andalso holt_gossip_packet:decode(Bytes, Key()) of
         false -> {unchanged, State};
         {ok, #{name := Own}} -> {unchanged, State};
@@ -273,7 +271,7 @@ is_power_of_ten(Count) ->
 explain(oversized) -> "it is larger than 512 bytes";
 explain(malformed) -> "it is truncated or not a holt packet";
 explain(bad_version) -> "its format version is not 1";
-explain(bad_hmac) -> "the sender has a different secret or cookie";
+explain(bad_hmac) -> "the sender has a different secret";
 explain(stale) -> "it is a replay, or the clocks differ by more than 60 s";
 explain(replayed) -> "it is not newer than the sender's last packet";
 explain(too_many_nodes) -> "1024 nodes are known already, or the atom table is nearly full".

@@ -24,7 +24,7 @@
 bytes_max() ->
     ?BYTES_MAX.
 
-%% @doc Derives the packet key from the secret or the cookie.
+%% @doc Derives the packet key from the secret.
 -spec key(Secret :: binary()) -> binary().
 key(Secret) ->
     mac(Secret, <<"holt gossip key">>).

@@ -46,15 +46,18 @@ discovery_is_off_by_default(_Config) ->
 
 wrong_setting_names_itself(_Config) ->
     Dns = [discovery, holt_discovery_dns],
+    Secret = #{secret => "pw"},
     [
         ?assertMatch({error, {bad_setting, Path, Shown, [_ | _]}}, validate(Key, Value))
      || {Key, Value, Path, Shown} <- [
             {gossip, yes, gossip, yes},
-            {gossip, #{addresses => []}, [gossip, addresses], []},
-            {gossip, #{addresses => "239.1.1.1"}, [gossip, addresses], "239.1.1.1"},
-            {gossip, #{addresses => [{1, 2, 3, 256}]}, [gossip, addresses], [{1, 2, 3, 256}]},
-            {gossip, #{interface => 1}, [gossip, interface], 1},
-            {gossip, #{ttl => 256}, [gossip, ttl], 256},
+            {gossip, Secret#{addresses => []}, [gossip, addresses], []},
+            {gossip, Secret#{addresses => "239.1.1.1"}, [gossip, addresses], "239.1.1.1"},
+            {gossip, Secret#{addresses => [{1, 2, 3, 256}]}, [gossip, addresses], [
+                {1, 2, 3, 256}
+            ]},
+            {gossip, Secret#{interface => 1}, [gossip, interface], 1},
+            {gossip, Secret#{ttl => 256}, [gossip, ttl], 256},
             {gossip, #{secret => nil}, [gossip, secret], redacted},
             {gossip, #{secret => ""}, [gossip, secret], redacted},
             {gossip, #{secert => "pw"}, [gossip, secert], unknown_option},
@@ -68,7 +71,7 @@ wrong_setting_names_itself(_Config) ->
     ],
     ?assertEqual(
         {error, {bad_setting, [gossip, port], 0, "an integer from 1 to 65535"}},
-        validate(gossip, [{port, 0}])
+        validate(gossip, [{port, 0}, {secret, "pw"}])
     ).
 
 only_gossip_needs_crypto(_Config) ->
@@ -89,6 +92,8 @@ static_list_reconnects_and_reports(_Config) ->
     ok = call(A, logger, add_handler, [?MODULE, ?MODULE, #{}]),
     ok = configure(A, [{discovery, [static([A, atom_to_binary(B)])]}]),
     await_status(A, B, connected),
+    %% Only the discovery can reconnect now.
+    ok = call(A, application, set_env, [kernel, dist_auto_connect, never]),
     true = call(B, erlang, disconnect_node, [A]),
     holt_ct:wait_until(fun() -> call(B, erlang, nodes, []) =:= [A] end),
     ok = holt_test:kill(B),

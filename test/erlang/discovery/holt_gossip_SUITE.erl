@@ -12,6 +12,7 @@
     unicast_works_from_a_configuration_file/1,
     ipv6_multicast_works/1,
     two_secrets_on_one_group_never_mix/1,
+    secret_changes_in_two_deploys/1,
     starting_node_does_not_wait_for_the_interval/1,
     interface_and_distribution_may_come_later/1,
     both_decoders_count_each_kind_of_bad_packet/1,
@@ -24,6 +25,8 @@
 -define(PORT, 24369).
 -define(GROUP, {239, 255, 72, 76}).
 -define(DEADLINE_MS, 30000).
+-define(SECRET, <<"of this suite">>).
+-define(GOSSIP, #{secret => ?SECRET}).
 
 all() ->
     [
@@ -33,6 +36,7 @@ all() ->
         unicast_works_from_a_configuration_file,
         ipv6_multicast_works,
         two_secrets_on_one_group_never_mix,
+        secret_changes_in_two_deploys,
         starting_node_does_not_wait_for_the_interval,
         interface_and_distribution_may_come_later,
         both_decoders_count_each_kind_of_bad_packet,
@@ -50,7 +54,7 @@ end_per_suite(_Config) ->
 cluster_forms_in_3_s_and_heals_in_5_s(Config) ->
     [Own | Hosts] = hosts(6),
     Ticks = ["-kernel", "net_ticktime", "4"],
-    Nodes = [start_node(Host, "app", [{gossip, true}], Ticks) || Host <- Hosts],
+    Nodes = [start_node(Host, "app", [{gossip, ?GOSSIP}], Ticks) || Host <- Hosts],
     Instances = [
         Module:child_spec(#{name => Name})
      || {Module, Name} <- [{holt_registry, reg}, {holt_crdt, map}, {holt_supervisor, sup}]
@@ -86,13 +90,13 @@ nodes_share_a_port_on_a_host_without_network(Config) ->
     [Host] = hosts(1),
     holt_ct_netns:ip(Host, ["link delete eth0"]),
     Laptop = Host#{address := "127.0.0.1"},
-    Nodes = [start(start_node(Laptop, Name, [{gossip, true}])) || Name <- ["a", "b"]],
+    Nodes = [start(start_node(Laptop, Name, [{gossip, ?GOSSIP}])) || Name <- ["a", "b"]],
     await_found(Nodes, daemon(Laptop, ["--gossip"], Config)).
 
 broadcast_uses_the_interface(Config) ->
     [First, Second] = Hosts = hosts(2),
     [holt_ct_netns:ip(Host, ["route delete default"]) || Host <- Hosts],
-    Gossip = [{addresses, [{255, 255, 255, 255}]}, {interface, <<"eth0">>}],
+    Gossip = [{addresses, [{255, 255, 255, 255}]}, {interface, <<"eth0">>}, {secret, ?SECRET}],
     Node = start(start_node(First, "app", [{gossip, Gossip}])),
     Flags = ["--gossip-address", "255.255.255.255", "--gossip-interface", "10.78.0.2"],
     await_found([Node], daemon(Second, Flags, Config)).
@@ -110,7 +114,7 @@ unicast_works_from_a_configuration_file(Config) ->
 
 ipv6_multicast_works(Config) ->
     [First, Second] = hosts(2),
-    Gossip = #{addresses => ["ff02::4854"], interface => "fd78::1", ttl => 2},
+    Gossip = #{addresses => ["ff02::4854"], interface => "fd78::1", ttl => 2, secret => ?SECRET},
     Node = start(start_node(First, "app", [{gossip, Gossip}])),
     Flags = ["--gossip-address", "ff02::4854", "--gossip-interface", "eth0", "--gossip-ttl", "2"],
     await_found([Node], daemon(Second, Flags, Config)).
@@ -132,16 +136,28 @@ two_secrets_on_one_group_never_mix(Config) ->
     [await_mesh(Nodes, ?DEADLINE_MS) || Nodes <- Clusters],
     [await_members(Nodes, Count, ?DEADLINE_MS) || {Nodes, Count} <- lists:zip(Clusters, [3, 2])].
 
+%% Without connect_all, only gossip can connect the node that has both secrets.
+secret_changes_in_two_deploys(_Config) ->
+    Start = fun(Host, Secrets) ->
+        Sources = [{holt_gossip, #{secret => Secret}} || Secret <- Secrets],
+        start(start_node(Host, "app", [{discovery, Sources}], ["-connect_all", "false"]))
+    end,
+    Steps = [["old"], ["old", "new"], ["new"]],
+    [{Old, _}, Both, {New, _}] = lists:zipwith(Start, hosts(3), Steps),
+    holt_ct:await_equal(#{Old => connected, New => connected}, fun() ->
+        maps:map(fun(_, #{status := Status}) -> Status end, maps:get(nodes, discovery(Both)))
+    end).
+
 starting_node_does_not_wait_for_the_interval(_Config) ->
-    Settings = [{gossip, #{interval_ms => 60000}}],
+    Settings = [{gossip, #{interval_ms => 60000, secret => ?SECRET}}],
     [{Name, _} = First, Second] = [start_node(Host, "app", Settings) || Host <- hosts(2)],
     [ok = call(start(Node), fun holt_discovery:await_peers/0) || Node <- [First, Second]],
     ?assertMatch(#{nodes := #{Name := #{status := connected}}}, discovery(Second)).
 
 interface_and_distribution_may_come_later(_Config) ->
     [First, Second] = hosts(2),
-    Other = start(start_node(First, "app", [{gossip, true}])),
-    Gossip = #{interface => "10.78.0.99", interval_ms => 100},
+    Other = start(start_node(First, "app", [{gossip, ?GOSSIP}])),
+    Gossip = #{interface => "10.78.0.99", interval_ms => 100, secret => ?SECRET},
     {_, Peer} = Late = start(start_node(Second, none, [{gossip, Gossip}])),
     await_status(Late, {error, not_distributed}),
     {ok, _} = call(Late, fun() -> net_kernel:start(['late@10.78.0.2', longnames]) end),
@@ -152,12 +168,12 @@ interface_and_distribution_may_come_later(_Config) ->
 
 both_decoders_count_each_kind_of_bad_packet(Config) ->
     [Host] = hosts(1),
-    Node = start(start_node(Host, "app", [{gossip, true}])),
+    Node = start(start_node(Host, "app", [{gossip, ?GOSSIP}])),
     Daemon = daemon(Host, ["--gossip"], Config),
     await_found([Node], Daemon),
-    Valid = packet(<<"gone@10.78.0.1">>, 0, <<"netns">>),
+    Valid = packet(<<"gone@10.78.0.1">>, 0, ?SECRET),
     Truncated = [binary:part(Valid, 0, Size) || Size <- lists:seq(0, byte_size(Valid) - 1)],
-    BadNames = [packet(Name, 0, <<"netns">>) || Name <- [<<>>, <<"a">>, <<"a@">>, <<"a\n@b">>]],
+    BadNames = [packet(Name, 0, ?SECRET) || Name <- [<<>>, <<"a">>, <<"a@">>, <<"a\n@b">>]],
     call(Node, fun() -> send([Valid | bad_packets(0, Valid)] ++ Truncated ++ BadNames) end),
     Expected = #{
         bad_hmac => 1,
@@ -176,12 +192,12 @@ both_decoders_count_each_kind_of_bad_packet(Config) ->
 
 flood_leaves_memory_flat_and_the_cluster_forms(Config) ->
     [First, Second] = hosts(2),
-    Node = start(start_node(First, "app", [{gossip, #{interval_ms => 100}}])),
-    Joiner = start_node(Second, "app", [{gossip, true}]),
+    Node = start(start_node(First, "app", [{gossip, #{interval_ms => 100, secret => ?SECRET}}])),
+    Joiner = start_node(Second, "app", [{gossip, ?GOSSIP}]),
     Sender = start_node(Second, none, []),
     Daemon = daemon(First, ["--gossip"], Config),
     await_found([Node], Daemon),
-    Valid = packet(<<"gone@10.78.0.1">>, 0, <<"netns">>),
+    Valid = packet(<<"gone@10.78.0.1">>, 0, ?SECRET),
     call(Sender, fun() -> is_pid(spawn(fun() -> flood(0, Valid) end)) end),
     await_members([Node, start(Joiner)], 3, ?DEADLINE_MS),
     Dropped = fun() -> min(dropped(packets(Node)), dropped(packets(Node, Daemon))) end,
@@ -217,7 +233,9 @@ start(Node) ->
 daemon(#{address := Address} = Host, Flags, Config) ->
     Name = "holtd@" ++ Address,
     Cookie = write("cookie", "netns", Config),
-    Fixed = ["--name", Name, "--cookie-file", Cookie, "--instance", "reg"],
+    HasSecret = lists:member("--config", Flags) orelse lists:member("--gossip-secret-file", Flags),
+    Secret = ["--gossip-secret-file=" ++ write("default", ?SECRET, Config) || not HasSecret],
+    Fixed = ["--name", Name, "--cookie-file", Cookie, "--instance", "reg" | Secret],
     Port = holt_ct_netns:run(Host, [holt_test_daemon:program("holtd") | Fixed ++ Flags]),
     {list_to_atom(Name), Port}.
 
@@ -295,8 +313,8 @@ packet(Name, OffsetS, Secret) ->
 bad_packets(N, <<"HOLT", 1, Rest/binary>> = Replay) ->
     [
         packet(stranger(N), 0, <<"wrong">>),
-        packet(stranger(N), -90, <<"netns">>),
-        packet(stranger(N), 90, <<"netns">>),
+        packet(stranger(N), -90, ?SECRET),
+        packet(stranger(N), 90, ?SECRET),
         Replay,
         <<"HOLT", 2, Rest/binary>>,
         binary:part(Replay, 0, 20),
