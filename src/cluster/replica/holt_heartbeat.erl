@@ -9,8 +9,8 @@
 %% It also notices when this node itself was paused ({@link holt_pause}), and notifies the
 %% supervisors and registries.
 %%
-%% The process never waits for a connection, and never closes one. It opens only those that were
-%% lost in a pause.
+%% The process never waits for a connection, and never closes one. It passes each lost one to
+%% {@link holt_reconnect}.
 -module(holt_heartbeat).
 
 -behaviour(gen_server).
@@ -45,7 +45,8 @@
     %% The monitor of the process that runs that function, after a pause.
     waking = none :: reference() | none,
     ticked = clocks() :: holt_pause:clocks(),
-    peers = #{} :: holt_pause:peers()
+    peers = #{} :: holt_pause:peers(),
+    attempts = holt_reconnect:new() :: holt_reconnect:attempts()
 }).
 
 %% @doc Starts the detector. After a pause, the node counts as waking until `AwaitEnd' has returned.
@@ -232,7 +233,9 @@ handle_info({awake, Monitor, process, _Pid, _Reason}, #data{waking = Monitor} = 
     {noreply, report_pause(Data#data{waking = none})};
 handle_info({nodedown, Node, Info}, #data{contacts = Contacts} = Before) ->
     Data = lose_clock(Node, report_pause(Before)),
-    ok = reconnect(Node, maps:from_list(Info)),
+    %% This has to follow the report of a pause, as the peer then sends its takeovers.
+    Reason = proplists:get_value(nodedown_reason, Info),
+    Attempts = holt_reconnect:node_down(Node, Reason, Data#data.attempts),
     Row = ets:take(?TABLE, Node),
     ok = publish_suspects(suspects() -- [Node]),
     ok = holt_peer_clock:forget(Node),
@@ -240,7 +243,7 @@ handle_info({nodedown, Node, Info}, #data{contacts = Contacts} = Before) ->
     ok = holt_wait:wake(?MODULE, Node),
     %% The node may have reconnected while the replica processes still took it for silent.
     _ = [notify(Node, alive) || {_, silent, _} <- Row],
-    Left = Data#data{contacts = maps:remove(Node, Contacts)},
+    Left = Data#data{contacts = maps:remove(Node, Contacts), attempts = Attempts},
     {noreply, lists:foldl(fun add/2, Left, [Node || Row =/= []])};
 handle_info(_Other, Data) ->
     %% Includes the replies to pings, which have already counted as traffic.
@@ -311,15 +314,6 @@ wake(PausedMs, MissedMs, #data{await_end = AwaitEnd, ticked = {Now, _} = Clocks}
     end,
     {_, Monitor} = spawn_opt(AwaitEnd, [{monitor, [{tag, awake}]}]),
     Data#data{waking = Monitor}.
-
-%% A peer closes the connection after `net_ticktime' of a pause. Without it, this node could not
-%% learn which children were replaced. Any message reconnects, if `dist_auto_connect' allows it.
--spec reconnect(node(), Info :: map()) -> ok.
-reconnect(Node, #{node_type := visible, nodedown_reason := Reason}) when Reason =/= disconnect ->
-    _ = waking_ms() > 0 andalso erlang:send({?MODULE, Node}, reconnect, [nosuspend]),
-    ok;
-reconnect(_Node, _Info) ->
-    ok.
 
 -spec tick(#data{}) -> #data{}.
 tick(#data{contacts = Contacts} = Data) ->

@@ -48,9 +48,9 @@ ask(Scope, Parts, Group, Request, TimeoutMs) ->
     Deadline = holt_deadline:new(min(TimeoutMs + ?WAY_MS, ?TIMER_MS_MAX)),
     Ref = alias(),
     %% The others have their own work to do meanwhile.
-    Others = [{Name, Node} || {Name, Node} <- Parts],
+    {Others, Unconnected} = holt_publisher:by_connection([{Name, Node} || {Name, Node} <- Parts]),
     Publisher = holt_publisher:of_caller(),
-    Apart = [
+    JustLost = [
         Member
      || {Name, Node} = Member <- Others,
         noconnect =:=
@@ -59,6 +59,7 @@ ask(Scope, Parts, Group, Request, TimeoutMs) ->
                 {holt_multi_call, Name, Group, Request, {self(), Ref, Member, TimeoutMs}}
             )
     ],
+    Apart = Unconnected ++ JustLost,
     _ = lists:member(own, Parts) andalso
         ask_own(Scope, Group, Request, {self(), Ref, own, TimeoutMs}),
     Watcher = watch([Node || {_, Node} <- Others -- Apart], Ref),

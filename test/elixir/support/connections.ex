@@ -1,0 +1,47 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Lab.Connections do
+  @moduledoc "Breaks a node's connections, and counts its attempts to restore them."
+
+  @attempt {:holt_reconnect, :connect, 1}
+
+  def socket(node), do: :erlang.system_info(:dist_ctrl)[node]
+
+  def reset(node), do: Port.close(socket(node))
+
+  @doc "Closes the connection to a node, and each later one. Sends `:dropped` to `counter` for each."
+  def drop_always(node, counter) do
+    spawn(fn ->
+      :ok = :net_kernel.monitor_nodes(true)
+      drop(node, counter)
+    end)
+  end
+
+  defp drop(node, counter) do
+    Node.disconnect(node)
+    send(counter, :dropped)
+    receive do: ({:nodeup, ^node} -> drop(node, counter))
+  end
+
+  def count_attempts do
+    Code.ensure_loaded(:holt_reconnect)
+    :erlang.trace_pattern(@attempt, true, [:call_count])
+  end
+
+  @doc "Returns the number of attempts, once the lost connections have been handled."
+  def attempts do
+    :sys.get_state(:net_kernel)
+    :sys.get_state(:holt_heartbeat)
+    parent = {:parent, Process.whereis(:holt_heartbeat)}
+
+    for pid <- Process.list(), Process.info(pid, :parent) == parent do
+      monitor = Process.monitor(pid)
+      receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
+    end
+
+    {:call_count, count} = :erlang.trace_info(@attempt, :call_count)
+    count
+  end
+
+  @doc "Starts a process that never reads its messages."
+  def idle, do: spawn(Process, :sleep, [:infinity])
+end
