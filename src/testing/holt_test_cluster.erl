@@ -32,9 +32,8 @@
 
 %% What a daemon takes of the options of an instance: docs/reference/holtd.md.
 -define(DAEMON_OPTIONS, [
-    keys, vector_interval_ms, replica_restart_ms, probe_ms, vouch_ms, flap_ms_max,
-    forget_after_ms, clock_bound_ms, window_bytes, message_bytes_max, key_bytes_max,
-    value_bytes_max
+    keys, vector_interval_ms, replica_restart_ms, probe_ms, vouch_ms, forget_after_ms,
+    clock_bound_ms, window_bytes, message_bytes_max, key_bytes_max, value_bytes_max
 ]).
 
 -record(member, {

@@ -26,7 +26,7 @@
  * or else it is a `slow` one.  Ages end at OLD, for beyond that all are alike.
  *
  * Left out: all other actors (who is behind two links is another question of
- * the same kind), pauses, damping, forgetting, copies and versions, replicas
+ * the same kind), pauses, forgetting, copies and versions, replicas
  * that are missing, links that are busy, more than one message of a kind at a
  * time on a link (what is due waits until the way is free; so three tokens in
  * turn tell apart all asks that are under way).  Vectors say in one step what

@@ -22,8 +22,7 @@
 #define SHARED 100000u
 #define SLOW_ROUNDS 5
 
-/* Who has been there for so long does not flap when it goes: its next return is
- * not held back. */
+/* All timers of the previous round have run out by then. */
 #define CALM_MS 31000u
 
 #define DEATH_OTHERS                                                           \

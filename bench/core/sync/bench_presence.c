@@ -23,8 +23,7 @@
 #define ROUNDS 15
 #define PASSES 4 /* Of each in a round: the quickest counts. */
 
-/* Who has been there for so long does not flap when it goes: its next return is
- * not held back. */
+/* All timers of the previous round have run out by then. */
 #define CALM_MS 31000u
 
 #define MEMBERS 50u

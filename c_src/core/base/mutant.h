@@ -47,7 +47,6 @@
   XX(29, FORWARD_JUMP, "a stream is forwarded across a jump")                  \
   XX(30, FORGET_EARLY, "an actor is forgotten too early")                      \
   XX(31, SILENCE_YES, "silence counts as yes")                                 \
-  XX(32, UNDAMPED, "one that flaps is shown at once")                          \
   XX(33, SUSPECT_HIDDEN, "a suspect is hidden before the answers")             \
   XX(34, VOUCHER_GONE, "the vouches of a lost voucher stand")                  \
   XX(35, FOLLOW_KEPT, "a stream is followed beside the actor's own")           \

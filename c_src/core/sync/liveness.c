@@ -12,10 +12,6 @@
 #include "sync/kind.h"
 #include "sync/repair.h"
 
-/* Returns are not held back before the second loss in a row. */
-#define FLAPS_FREE 1u
-#define FLAPS_MAX 32u
-
 /*--------------------------------------------------------------------
  * Going and coming */
 
@@ -34,7 +30,6 @@ suspect(struct holt_replica *replica, struct holt_actor *actor, uint64_t now_ms)
   }
 }
 
-/* One that goes soon after it was shown, or before, flaps. */
 static void
 hide(struct holt_replica *replica, struct holt_actor *actor, uint64_t now_ms)
 {
@@ -44,15 +39,6 @@ hide(struct holt_replica *replica, struct holt_actor *actor, uint64_t now_ms)
   presence->link = NULL;
   presence->absent_since_ms = now_ms;
   presence->went_ms = now_ms;
-  if (!presence->paused) {
-    const bool calm = actor->shown && now_ms - presence->shown_at_ms >=
-                                        replica->tuning.flap_ms_max;
-    if (calm) {
-      presence->flaps = 1;
-    } else if (presence->flaps < FLAPS_MAX) {
-      presence->flaps++;
-    }
-  }
   if (actor->shown && !replica->shares_departures) {
     holt_rows_show(&replica->rows, actor, false);
   }
@@ -79,20 +65,9 @@ come_back(struct holt_replica *replica, struct holt_actor *actor,
           uint64_t now_ms)
 {
   struct holt_presence *const presence = holt_presence_of(actor);
-  const uint64_t max_ms = replica->tuning.flap_ms_max;
   actor->ended = false;
   presence->left = false;
   presence->paused = false;
-  if (now_ms - presence->absent_since_ms >= max_ms) {
-    presence->flaps = 0;
-  }
-  uint64_t wait_ms = 0;
-  if (presence->flaps > FLAPS_FREE && !holt_mutant(UNDAMPED)) {
-    wait_ms = replica->tuning.probe_ms << (presence->flaps - FLAPS_FREE - 1);
-    wait_ms = wait_ms < max_ms ? wait_ms : max_ms;
-    replica->counters.flaps++;
-  }
-  presence->hold_ms = now_ms + wait_ms;
   holt__admission_begin(replica, actor, now_ms);
 }
 
@@ -474,7 +449,6 @@ holt__actor_show(struct holt_replica *replica, struct holt_actor *actor,
       (!hides || actor->version >= holt_presence_of(actor)->admitted) &&
       (fresh || caught_up || holt_mutant(GHOSTS))) {
     holt_rows_show(&replica->rows, actor, true);
-    holt_presence_of(actor)->shown_at_ms = now->mono_ms;
     if (hides) {
       holt_presence_of(actor)->admit_ms = 0;
     }

@@ -69,6 +69,9 @@ struct option_tuning {
   const char *wanted;
 };
 
+/* The offset of an option that stored files may have, but that has no effect. */
+#define OPTION_TUNING_IGNORED SIZE_MAX
+
 #define OPTION_TUNINGS 11u
 extern const struct option_tuning option_tunings[OPTION_TUNINGS];
 

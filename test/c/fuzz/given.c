@@ -60,8 +60,7 @@ check_tuning(const struct holt_tuning *tuning)
   const uint64_t times[] = {
     tuning->vector_interval_ms, tuning->replica_restart_ms,
     tuning->probe_ms,           tuning->vouch_ms,
-    tuning->flap_ms_max,        tuning->forget_after_ms,
-    tuning->clock_bound_ms,
+    tuning->forget_after_ms,    tuning->clock_bound_ms,
   };
   for (unsigned i = 0; i < sizeof times / sizeof times[0]; i++) {
     FUZZ_CHECK(times[i] >= 1 && times[i] <= UINT32_MAX);

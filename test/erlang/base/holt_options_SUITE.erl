@@ -37,7 +37,6 @@ wrong_options_say_what_is_wrong(_Config) ->
         replica_restart_ms,
         probe_ms,
         vouch_ms,
-        flap_ms_max,
         forget_after_ms,
         clock_bound_ms,
         window_bytes,

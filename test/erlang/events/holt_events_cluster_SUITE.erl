@@ -439,7 +439,7 @@ random_changes_are_replayed(Config) ->
     _ = rand:seed(exsss, Seed),
     {Reg, Nodes} = {registry(Config), nodes_of(Config)},
     %% Links come and go by the second.
-    _ = [holt_ct:start_registry(Node, #{name => Reg, flap_ms_max => 10}) || Node <- Nodes],
+    _ = [holt_ct:start_registry(Node, #{name => Reg}) || Node <- Nodes],
     ok = await_members(Nodes, Reg),
     First = [follow(Node, Reg, all) || Node <- Nodes],
     Last = lists:foldl(
@@ -519,7 +519,7 @@ kill_process(Node, Name) ->
 late_listener_counts_each_entry_once(Config) ->
     {Reg, [A, B]} = {registry(Config), nodes_of(Config)},
     Named = holt_ct_events:listen(A, of_entries),
-    Options = #{name => Reg, keys => duplicate, flap_ms_max => 10},
+    Options = #{name => Reg, keys => duplicate},
     Root = holt_ct:start_registry(A, Options#{listeners => [of_entries]}),
     _ = holt_ct:start_registry(B, Options),
     Register = fun(Value) -> holt_ct:call(B, holt_ct, register, [Reg, key, Value, []]) end,

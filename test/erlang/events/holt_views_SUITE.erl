@@ -32,7 +32,7 @@ views_equal_reads(_Config) ->
 start_instances() ->
     ok = logger:set_primary_config(level, error),
     Listeners = [holt_ct_viewer:start(Kind, listener) || Kind <- [group, duplicate, unique]],
-    Options = #{subscriber_messages_max => 4, flap_ms_max => 10},
+    Options = #{subscriber_messages_max => 4},
     Started = [
         holt_group:start_link(Options#{name => group, listeners => [group_listener]}),
         holt_registry:start_link(Options#{

@@ -389,7 +389,7 @@ daemon_tells_of_peers(Config) ->
         fun() -> ask(A, Daemon, {info, Reg}) end, fun(#{in_sync := Sync}) -> Sync end
     ),
     Faults = [
-        asks, backwards, conflicts, diverged, duplicates, flaps, gaps, mixed_rules, repairs,
+        asks, backwards, conflicts, diverged, duplicates, gaps, mixed_rules, repairs,
         stalls, stamps_capped, stamps_refused, vouches, vouches_lapsed
     ],
     ?assertEqual([], (Faults ++ Formation) -- maps:keys(Info)),

@@ -671,7 +671,6 @@ orphan_is_adopted_with_the_same_options(_Config) ->
         {replica_restart_ms, 1999},
         {probe_ms, 499},
         {vouch_ms, 1999},
-        {flap_ms_max, 29999},
         {forget_after_ms, 86400001},
         {clock_bound_ms, 4999},
         {window_bytes, 262143},
@@ -847,7 +846,7 @@ status_is_readable(Config) ->
     Counters = [
         creation, memory_bytes, gaps, duplicates, repairs, repairs_served, stalls, diverged,
         conflicts, mixed_rules, stamps_refused, stamps_capped, asks, probes, vouches,
-        vouches_lapsed, forwarded, forwarded_bytes, flaps, backwards
+        vouches_lapsed, forwarded, forwarded_bytes, backwards
     ],
     Info = holt_cluster:info(Reg),
     _ = [?assertMatch({_, N} when is_integer(N), {C, maps:get(C, Info)}) || C <- Counters].

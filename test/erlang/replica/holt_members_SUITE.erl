@@ -352,7 +352,7 @@ lists_set_at_the_same_time(Config) ->
     Reg = registry(Config),
     [A, B, C, D] = Nodes = nodes_of(Config),
     %% Who comes and goes is not to be made to wait.
-    _ = [holt_ct:start_registry(Node, #{name => Reg, flap_ms_max => 1}) || Node <- Nodes],
+    _ = [holt_ct:start_registry(Node, #{name => Reg}) || Node <- Nodes],
     await_members(Nodes, Reg, lists:sort([{Reg, Node} || Node <- Nodes])),
     Lists = [{A, [A, B, C]}, {B, [A, B, D]}, {C, [B, C, D]}, {D, Nodes}],
     lists:foreach(

@@ -351,12 +351,10 @@ chaos_ends_in_agreement(Config) ->
     _ = rand:seed(exsss, Seed),
     with_nodes(3, apart(), fun(Nodes) ->
         Reg = registry(Config),
-        %% Whoever comes and goes so often would wait for long.
         Options = #{
             name => Reg,
             conflict_grace_ms => 600000,
-            vector_interval_ms => 100,
-            flap_ms_max => 500
+            vector_interval_ms => 100
         },
         _ = [holt_ct:start_registry(Node, Options) || Node <- Nodes],
         Workers = [

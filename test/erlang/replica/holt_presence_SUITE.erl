@@ -39,7 +39,6 @@ groups() ->
             replicas_are_killed,
             replica_is_away_while_vouched_for,
             application_is_stopped,
-            link_flaps,
             daemon_alone_vouches,
             daemon_is_vouched_to
         ]},
@@ -326,33 +325,6 @@ application_is_stopped(Config) ->
     Watcher = holt_ct:watch(A, {Reg, Names}),
     await_agreement(Nodes, Reg),
     nothing_missed([Watcher]).
-
-%% Two members, nobody to ask: who comes and goes waits before it is shown again, the first
-%% time not.
-link_flaps(Config) ->
-    Reg = registry(Config),
-    [A, _, X] = nodes_of(Config),
-    Options = #{name => Reg, probe_ms => 200, flap_ms_max => 2000},
-    _ = [holt_ct:start_registry(Node, Options) || Node <- [A, X]],
-    _ = register_names(X, Reg, ?NAMES),
-    await_count([A], Reg, ?NAMES),
-    Times = [
-        begin
-            ok = holt_test:cut(A, X),
-            await_info(A, Reg, X, #{state => absent, shown => false}),
-            await_count([A], Reg, 0),
-            ok = holt_test:heal(A, X),
-            {Ms, _} = timed(fun() -> await_count([A], Reg, ?NAMES) end),
-            Ms
-        end
-     || _ <- lists:seq(1, 4)
-    ],
-    #{flaps := Flaps} = holt_ct:call(A, holt_cluster, info, [Reg]),
-    ct:pal("shown again after ~w ms; ~b flaps", [Times, Flaps]),
-    ?assert(Flaps >= 2),
-    %% returns_are_damped in test_liveness.c checks the exact delays and their limit.
-    ?assert(lists:last(Times) > 150),
-    await_info(A, Reg, X, #{state => present, contact => direct}).
 
 %%--------------------------------------------------------------------
 %% The daemon

@@ -331,7 +331,7 @@ with_world(Config, Count, Options, Fun) ->
     ct:pal("seed ~b, record in ~ts", [Seed, Dir]),
     %% Whoever comes and goes so often would wait for long.
     Timeouts = maps:with([probe_ms, vouch_ms], Options),
-    Instance = Timeouts#{name => Reg, vector_interval_ms => 200, flap_ms_max => 500},
+    Instance = Timeouts#{name => Reg, vector_interval_ms => 200},
     Clocks = maps:with([clock_offset_ms, env], Options),
     Cluster = holt_test:start_cluster(Count, Clocks#{
         holtd => 1, instances => [Instance], seed => Seed

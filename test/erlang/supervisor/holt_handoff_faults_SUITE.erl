@@ -46,7 +46,7 @@ target_is_partitioned_at_each_step(_Config) ->
 %% After a heal a target holds each child until its peers agree.  Active redistribution must not
 %% send the child home meanwhile.
 moves_reach_their_target_after_a_netsplit(_Config) ->
-    #{nodes := [First | Others] = Nodes} = cluster(3, #{flap_ms_max => 1}),
+    #{nodes := [First | Others] = Nodes} = cluster(3, #{}),
     Names = lists:seq(1, 20),
     _ = [start(First, Name) || Name <- Names],
     at_rest(Nodes, Names),
@@ -89,7 +89,7 @@ isolate(Node, Nodes) ->
     {[], [Node]}.
 
 at_each_step(Counts, Fault) ->
-    #{nodes := First} = Cluster = cluster(3, #{handoff_ms => 30000, flap_ms_max => 1}),
+    #{nodes := First} = Cluster = cluster(3, #{handoff_ms => 30000}),
     Play = fun({Step, Count}, Survivors) ->
         Nodes = Survivors ++ [holt_test:add_node(Cluster) || length(Survivors) < 3],
         ready(Nodes),

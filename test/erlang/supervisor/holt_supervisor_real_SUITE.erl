@@ -244,7 +244,6 @@ start_sup(Node, #{open := Open}) ->
         name => ?SUP,
         settle_ms => 200,
         vector_interval_ms => 200,
-        flap_ms_max => 500,
         max_restarts => 1000,
         backoff => #{initial => 10}
     },

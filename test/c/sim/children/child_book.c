@@ -123,7 +123,6 @@ child_bound_ms(const struct map_world *world)
 {
   const struct holt_tuning *const tuning = &world->options.tuning;
   return tuning->replica_restart_ms + 2 * tuning->probe_ms + tuning->vouch_ms +
-         tuning->flap_ms_max +
          6 * (tuning->vector_interval_ms + 2 * world->options.delay_max_ms);
 }
 

@@ -19,7 +19,6 @@ static void
 some(struct map_options *options)
 {
   options->keys = IDS;
-  options->tuning.flap_ms_max = 1000;
   options->children.begin_max_ms = 20;
   options->children.end_max_ms = 20;
 }

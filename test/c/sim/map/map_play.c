@@ -41,7 +41,7 @@ draw_options(struct prng *prng, struct map_options *options, bool big)
   tuning->clock_bound_ms = prng_chance(prng, 1, 2) ? 5000 : 50;
   tuning->probe_ms = 4 * options->delay_max_ms + 70 + prng_below(prng, 300);
   tuning->vouch_ms = 3 * tuning->probe_ms;
-  tuning->flap_ms_max = 200 + prng_below(prng, 1000);
+  (void)prng_below(prng, 1000); /* Recorded seeds depend on this draw. */
   if (prng_chance(prng, 1, 3)) {
     tuning->forget_after_ms = 1000 + prng_below(prng, 5000);
   }

@@ -63,7 +63,7 @@ uint64_t
 split_bound_ms(const struct map_world *world)
 {
   const struct holt_tuning *const tuning = &world->options.tuning;
-  return 2 * tuning->probe_ms + tuning->vouch_ms + tuning->flap_ms_max +
+  return 2 * tuning->probe_ms + tuning->vouch_ms +
          4 * world->options.split.host_max_ms +
          world->options.children.begin_max_ms +
          world->options.children.end_max_ms +

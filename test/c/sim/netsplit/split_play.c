@@ -351,7 +351,7 @@ draw(struct prng *prng, struct map_options *options, bool big)
   tuning->vector_interval_ms = 400 + prng_below(prng, 600);
   tuning->probe_ms = 4 * options->delay_max_ms + 100 + prng_below(prng, 300);
   tuning->vouch_ms = 4 * tuning->probe_ms;
-  tuning->flap_ms_max = 200 + prng_below(prng, 1000);
+  (void)prng_below(prng, 1000); /* Recorded seeds depend on this draw. */
   tuning->takeover_ms = 4 * options->delay_max_ms + 50 + prng_below(prng, 500);
   options->children.begin_max_ms = prng_chance(prng, 1, 3) ? 300 : 5;
   options->children.end_max_ms = prng_chance(prng, 1, 2) ? 300 : 5;

@@ -392,7 +392,6 @@ struct sim_total {
   uint64_t vouches;
   uint64_t lapsed;
   uint64_t forwards;
-  uint64_t flaps;
   uint64_t admissions;
   uint64_t forgotten;
   uint64_t news;

@@ -376,7 +376,6 @@ sim_vouched_pauses(struct sim *sim)
   sim_run(sim, 4000);
   sim_settle(sim);
   sim_expect(sim, sim_holder(sim, 0, 1) == 1, "n1's name is back");
-  sim_expect(sim, sim_counters(sim, 0).flaps == 0, "a pause is no flap");
 }
 
 /* n0 was alone, and meets n2 again, while n1 stays behind it: all that n1 has
@@ -458,38 +457,25 @@ sim_absence_costs_the_same_for_all(struct sim *sim)
   sim_heal(sim, 0, 1);
   sim_expect(sim, sim_register_many(sim, 1, 0, 10, 9990, false) == 9990,
              "many");
-  sim_run(sim, sim->options.tuning.flap_ms_max);
+  sim_run(sim, 30000); /* The transfer must not count towards the cost. */
   const uint64_t many = absence_cost(sim, 0, 1);
   sim_expect(sim, holt_replica_count(sim->nodes[0].replica) == 0, "none left");
   sim_expect(sim, few == many, "the same cost");
 }
 
-/* A link that comes and goes: its names are shown less and less often, and all
- * the time once it has calmed down. */
+/* A link that comes and goes: the names behind it are shown at each return. */
 static void
-sim_flapping_is_damped(struct sim *sim)
+sim_each_return_is_shown(struct sim *sim)
 {
   set_up(sim);
-  unsigned shows = 0;
-  bool shown = true;
-  for (unsigned i = 0; i < 100; i++) {
+  for (unsigned i = 0; i < 20; i++) {
     sim_link_cut(sim, 0, 1);
+    run_until(sim, 2000, sight(sim, 0, 1) == HOLT_SIGHT_ABSENT);
     sim_run(sim, 100);
-    (void)sim_link_heal(sim, 0, 1);
-    const uint64_t until_ms = sim->now_ms + 100;
-    while (sim_event(sim, until_ms)) {
-      const bool now = sim_holder(sim, 0, 1) == 1;
-      shows += now && !shown ? 1 : 0;
-      shown = now;
-    }
+    sim_heal(sim, 0, 1);
+    sim_run(sim, 200);
+    sim_expect(sim, sim_holder(sim, 0, 1) == 1, "n1's name is back");
   }
-  sim_expect(sim, shows >= 1, "its first return is shown at once");
-  sim_expect(sim, shows <= 8, "it is not shown all the time");
-  sim_expect(sim, sim_counters(sim, 0).flaps > 0, "flaps are counted");
-  sim_run(sim, 200);
-  (void)sim_link_heal(sim, 0, 1);
-  sim_settle(sim);
-  sim_expect_holder(sim, 1, 1);
 }
 
 /* n1 is gone.  n0 and n2 have lost it at other times, and forget it at the
@@ -635,13 +621,6 @@ forgets_soon(struct sim_options *options)
   options->tuning.forget_after_ms = 16000;
 }
 
-static void
-flaps_soon(struct sim_options *options)
-{
-  options->tuning.flap_ms_max = 4000;
-  options->tuning.probe_ms = 100;
-}
-
 const struct sim_story sim_partial_stories[] = {
   SIM_STORY(sim_partial_cut_keeps_names, 3, NULL),
   SIM_STORY(sim_partial_partition_heals, 3, NULL),
@@ -663,7 +642,7 @@ const struct sim_story sim_partial_stories[] = {
   SIM_STORY(sim_returning_actor_behind_a_voucher, 3, many_keys),
   SIM_STORY(sim_death_costs_one_round_trip, 4, NULL),
   SIM_STORY(sim_absence_costs_the_same_for_all, 2, many_keys),
-  SIM_STORY(sim_flapping_is_damped, 2, flaps_soon),
+  SIM_STORY(sim_each_return_is_shown, 2, NULL),
   SIM_STORY(sim_forgetting_goes_by_the_least_age, 3, forgets_soon),
   SIM_STORY(sim_forgotten_comes_back, 3, forgets_soon),
   SIM_STORY(sim_vouches_that_nobody_asked_for, 4, NULL),

@@ -288,7 +288,6 @@ count_up(struct sim *sim)
       total->probes += counters.probes;
       total->vouches += counters.vouches;
       total->lapsed += counters.vouches_lapsed;
-      total->flaps += counters.flaps;
       for (unsigned j = 0; j < 16; j++) {
         total->refused[j] += counters.refused[j];
       }
@@ -349,12 +348,11 @@ sim_total_print(const struct sim_total *total, double seconds)
          " stood by, %" PRIu64 " too late\n",
          total->contests, total->verdicts[0], total->verdicts[1],
          total->verdicts[2]);
-  printf(
-    "presence: %" PRIu64 " asks, %" PRIu64 " probes, %" PRIu64
-    " vouches, %" PRIu64 " lapsed, %" PRIu64 " forwarded, %" PRIu64
-    " flaps, %" PRIu64 " forgotten, %" PRIu64 " news, %" PRIu64 " admissions\n",
-    total->asks, total->probes, total->vouches, total->lapsed, total->forwards,
-    total->flaps, total->forgotten, total->news, total->admissions);
+  printf("presence: %" PRIu64 " asks, %" PRIu64 " probes, %" PRIu64
+         " vouches, %" PRIu64 " lapsed, %" PRIu64 " forwarded, %" PRIu64
+         " forgotten, %" PRIu64 " news, %" PRIu64 " admissions\n",
+         total->asks, total->probes, total->vouches, total->lapsed,
+         total->forwards, total->forgotten, total->news, total->admissions);
   printf("sights: %" PRIu64 " suspect, %" PRIu64 " vouched, %" PRIu64
          " connected, %" PRIu64 " absent; %" PRIu64
          " rests with links cut, %" PRIu64 " vouched for there\n",

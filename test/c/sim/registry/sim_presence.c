@@ -161,35 +161,11 @@ sim_presence_taken(struct sim *sim, unsigned at,
 /*--------------------------------------------------------------------
  * Changes */
 
-/* One that comes and goes all the time waits twice as long each time, up to
- * flap_ms_max: within that time it is shown only so often. */
-static unsigned
-shows_max(const struct sim *sim)
-{
-  const struct holt_tuning *const tuning = &sim->options.tuning;
-  unsigned count = 4;
-  for (uint64_t ms = tuning->probe_ms; ms < tuning->flap_ms_max; ms *= 2) {
-    count++;
-  }
-  return count < SIM_SHOWS ? count : SIM_SHOWS - 1;
-}
-
 static void
-on_shown(struct sim *sim, unsigned at, const struct sim_log *log,
-         struct sim_seen *seen)
+on_shown(struct sim *sim, unsigned at, const struct sim_log *log)
 {
   if (sim->steady) {
     sim_fail(sim, "n%u shows n%u, and nothing has happened", at, log->node);
-  }
-  if (!seen->back || seen->paused) {
-    return;
-  }
-  const unsigned most = shows_max(sim);
-  seen->shows_ms[seen->shows++ % SIM_SHOWS] = sim->now_ms;
-  if (seen->shows > most &&
-      sim->now_ms - seen->shows_ms[(seen->shows - 1 - most) % SIM_SHOWS] <
-        sim->options.tuning.flap_ms_max) {
-    sim_fail(sim, "n%u shows n%u again and again", at, log->node);
   }
 }
 
@@ -225,16 +201,13 @@ look_at(struct sim *sim, unsigned at, const struct sim_copy *copy,
     sim->total.sights[copy->sight]++;
     if (copy->sight == HOLT_SIGHT_ABSENT) {
       seen->absent_ms = sim->now_ms;
-      seen->paused = copy->paused;
     }
     seen->sight = copy->sight;
   }
   if (copy->shown && !seen->shown) {
-    on_shown(sim, at, log, seen);
-    seen->back = false;
+    on_shown(sim, at, log);
   } else if (!copy->shown && seen->shown) {
     on_hidden(sim, at, copy, log);
-    seen->back = true;
   }
   if (seen->shown != copy->shown) {
     sim_trace(sim, "n%u %s n%u", at, copy->shown ? "shows" : "hides",

@@ -26,9 +26,6 @@
 /* Probes that may be under way to one node. */
 #define SIM_PROBES 64u
 
-/* Returns to the view that are remembered. */
-#define SIM_SHOWS 32u
-
 /* A filter over what was heard at first hand: it forgets nothing. */
 #define SIM_HEARD_BITS (1u << 17)
 
@@ -51,13 +48,9 @@ struct sim_seen {
   enum holt_sight sight;
   enum holt_news said; /* What the replica has told of it last. */
   bool shown;
-  bool appears; /* It was not shown before the last event. */
-  bool paused;
-  bool back;          /* It has been absent since it was shown. */
+  bool appears;       /* It was not shown before the last event. */
   uint64_t absent_ms; /* Since then, when it is absent. */
   uint64_t could_ms;  /* Somebody could have vouched for it, then. */
-  uint64_t shows_ms[SIM_SHOWS];
-  unsigned shows;
   struct sim_admission admission;
 };
 

@@ -122,7 +122,7 @@ draw_presence(struct prng *prng, struct sim_options *options)
     tuning->probe_ms = ways_ms + prng_below(prng, 400);
     tuning->vouch_ms = 2 * ways_ms + 100 + prng_below(prng, 1700);
   }
-  tuning->flap_ms_max = 200 + prng_below(prng, 1800);
+  (void)prng_below(prng, 1800); /* Recorded seeds depend on this draw. */
   if (options->nodes > 2 && prng_chance(prng, 1, 2)) {
     options->rests = 1 + (unsigned)prng_below(prng, SIM_RESTS_MAX);
   }

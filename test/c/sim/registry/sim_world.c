@@ -80,7 +80,7 @@ sim_print_options(const struct sim_options *options)
     "duplicates %u%%, busy %u%%, nomem %u/1000, delay %" PRIu64 " ms,\n"
     "message %zu, window %zu, budget %zu, vectors %" PRIu64
     " ms, restart %" PRIu64 " ms, forget %" PRIu64 " ms, clock %" PRIu64
-    " ms,\nprobe %" PRIu64 " ms, vouch %" PRIu64 " ms, flap %" PRIu64
+    " ms,\nprobe %" PRIu64 " ms, vouch %" PRIu64
     " ms, admission %u ms, rests %u (%x, %x), speaking",
     options->nodes, options->members, options->keys,
     options->duplicate ? (options->big ? ", duplicate, big" : ", duplicate")
@@ -91,8 +91,8 @@ sim_print_options(const struct sim_options *options)
     options->delay_max_ms, tuning->message_bytes_max, tuning->window_bytes,
     options->budget_max, tuning->vector_interval_ms, tuning->replica_restart_ms,
     tuning->forget_after_ms, tuning->clock_bound_ms, tuning->probe_ms,
-    tuning->vouch_ms, tuning->flap_ms_max, options->admission_ms,
-    options->rests, options->rest_cuts[0], options->rest_cuts[1]);
+    tuning->vouch_ms, options->admission_ms, options->rests,
+    options->rest_cuts[0], options->rest_cuts[1]);
   for (unsigned i = 0; i < options->nodes; i++) {
     fprintf(stderr, " %u-%u%s", options->speaks_min[i], options->speaks_max[i],
             options->oldest[i] ? " oldest"
@@ -386,7 +386,7 @@ settle_bound_ms(const struct sim *sim)
   /* A hello is repeated after at most 32 intervals; a window may be so small
    * that each row takes a way there and back. */
   return 70 * tuning->vector_interval_ms + 2 * tuning->replica_restart_ms +
-         2 * tuning->probe_ms + 4 * tuning->vouch_ms + 2 * tuning->flap_ms_max +
+         2 * tuning->probe_ms + 4 * tuning->vouch_ms +
          (options->custom ? 10000 : 0) + 100 * options->delay_max_ms +
          rows * (4 * options->delay_max_ms + 4);
 }

@@ -50,7 +50,6 @@ those_who_greet_are_asked(void)
   pair_run(&f.pair);
   CU_ASSERT_EQUAL(cut_sight(&f, 0, 2), HOLT_SIGHT_VOUCHED);
   CU_ASSERT(cut_found(&f, 0));
-  CU_ASSERT_EQUAL(pair_counters(&f.pair, 0).flaps, 0);
   cut_deinit(&f);
 }
 

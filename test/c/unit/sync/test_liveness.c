@@ -105,38 +105,23 @@ strangers_are_vouched_for(void)
   cut_deinit(&f);
 }
 
-/* Cut off from all and back, again and again: the first return is at once, the
- * later ones wait longer each time, up to flap_ms_max; calm makes it good. */
+/* Cut off from all and back, again and again: each return is shown at once. */
 static void
-returns_are_damped(void)
+returns_are_shown_at_once(void)
 {
   struct cut f;
   cut_new(&f, 2);
   CU_ASSERT_EQUAL(pair_connect_all(&f.pair), 0);
   CU_ASSERT_EQUAL(pair_register(&f.pair, 1, "y", 1), 0);
   pair_run(&f.pair);
-  uint64_t wait_ms = 0;
   for (unsigned i = 0; i < 10; i++) {
     pair_disconnect(&f.pair, 0, 1);
     CU_ASSERT_EQUAL(pair_holder(&f.pair, 0, "y"), 0);
     CU_ASSERT_EQUAL(pair_connect(&f.pair, 0, 1), 0);
     pair_run(&f.pair);
     CU_ASSERT_EQUAL(cut_sight(&f, 0, 1), HOLT_SIGHT_CONNECTED);
-    for (uint64_t ms = 0; ms < wait_ms; ms += 10) {
-      CU_ASSERT_EQUAL(pair_holder(&f.pair, 0, "y"), 0);
-      pair_wait(&f.pair, 10);
-    }
     CU_ASSERT_EQUAL(pair_holder(&f.pair, 0, "y"), 11);
-    wait_ms = wait_ms == 0 ? f.pair.tuning.probe_ms : 2 * wait_ms;
-    wait_ms =
-      wait_ms < f.pair.tuning.flap_ms_max ? wait_ms : f.pair.tuning.flap_ms_max;
   }
-  CU_ASSERT_EQUAL(pair_counters(&f.pair, 0).flaps, 9);
-  pair_wait(&f.pair, f.pair.tuning.flap_ms_max);
-  pair_disconnect(&f.pair, 0, 1);
-  CU_ASSERT_EQUAL(pair_connect(&f.pair, 0, 1), 0);
-  pair_run(&f.pair);
-  CU_ASSERT_EQUAL(pair_holder(&f.pair, 0, "y"), 11);
   cut_deinit(&f);
 }
 
@@ -252,7 +237,7 @@ test_liveness_suite(void)
   CU_ADD_TEST(suite, death_costs_a_round_trip);
   CU_ADD_TEST(suite, hearsay_is_no_vouch);
   CU_ADD_TEST(suite, strangers_are_vouched_for);
-  CU_ADD_TEST(suite, returns_are_damped);
+  CU_ADD_TEST(suite, returns_are_shown_at_once);
   CU_ADD_TEST(suite, pauses_are_passed_on);
   CU_ADD_TEST(suite, old_pauses_are_no_news);
   CU_ADD_TEST(suite, restart_while_vouched_for);

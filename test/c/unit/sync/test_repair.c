@@ -563,7 +563,6 @@ exhausted_epochs_lose_nothing(void)
       step_both(&f);
       least = copy->row_count < least ? copy->row_count : least;
     }
-    pair_wait(&f.pair, f.pair.tuning.flap_ms_max); /* It has flapped. */
     CU_ASSERT(least >= 160);
     CU_ASSERT(pair_equal(&f.pair));
     CU_ASSERT_EQUAL(copy->unfinished, 0);
@@ -831,7 +830,6 @@ prop_everything_heals(void)
         60 + (size_t)prng_below(&f.prng, 400);
       f.pair.replica[i]->tuning.window_bytes =
         1 + (size_t)prng_below(&f.prng, 1000);
-      f.pair.replica[i]->tuning.flap_ms_max = 1000;
     }
     f.pair.budget = 1 + (size_t)prng_below(&f.prng, 20);
     f.pair.filter = some_are_lost;

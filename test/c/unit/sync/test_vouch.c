@@ -56,7 +56,6 @@ restarts_are_waited_for(void)
       CU_ASSERT_EQUAL(pair_connect(&f.pair, 1, 2), 0);
       pair_wait(&f.pair, 3000);
       CU_ASSERT_EQUAL(cut_sight(&f, 0, 2), HOLT_SIGHT_VOUCHED);
-      CU_ASSERT_EQUAL(pair_counters(&f.pair, 0).flaps, 0);
     } else {
       pair_wait(&f.pair, f.pair.tuning.replica_restart_ms);
       CU_ASSERT(!cut_found(&f, 0) && !cut_found(&f, 1));
