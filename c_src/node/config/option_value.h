@@ -69,7 +69,7 @@ struct option_tuning {
   const char *wanted;
 };
 
-/* The offset of an option that stored files may have, but that has no effect. */
+/* The offset of an option that stored files may have, and that is ignored. */
 #define OPTION_TUNING_IGNORED SIZE_MAX
 
 #define OPTION_TUNINGS 11u

@@ -62,6 +62,7 @@ is_member(Node) ->
     lists:any(HasMember, holt_nif:instances()).
 
 %% Unlike net_kernel:connect_node/1, a message connects only if `dist_auto_connect' allows it.
--spec connect(node()) -> ok | nosuspend.
+-spec connect(node()) -> ok.
 connect(Node) ->
-    erlang:send({holt_heartbeat, Node}, reconnect, [nosuspend]).
+    _ = erlang:send({holt_heartbeat, Node}, reconnect, [nosuspend]),
+    ok.

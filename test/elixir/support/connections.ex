@@ -8,7 +8,7 @@ defmodule Lab.Connections do
 
   def reset(node), do: Port.close(socket(node))
 
-  @doc "Closes the connection to a node, and each later one. Sends `:dropped` to `counter` for each."
+  @doc "Closes each connection to a node, and sends `:dropped` to `counter` for it."
   def drop_always(node, counter) do
     spawn(fn ->
       :ok = :net_kernel.monitor_nodes(true)
