@@ -25,23 +25,31 @@ defmodule Holt.ReconnectTest do
   end
 
   test "one reset connection does not split a cluster with OTP's default flags" do
-    [a, b, c] = nodes = nodes(3, prevent_overlapping_partitions: true)
+    [a, b, _] = nodes = nodes(3, prevent_overlapping_partitions: true)
     for node <- nodes, do: :ok = Test.call(node, :global, :sync, [])
-    before = Test.call(c, Connections, :socket, [a])
+    before = Test.call(a, Connections, :socket, [b])
     Test.call(a, Connections, :reset, [b])
 
-    # global closes the healthy connections too.
-    Lab.await(fn -> Test.call(c, Connections, :socket, [a]) != before end)
+    Lab.await(fn -> Test.call(a, Connections, :socket, [b]) not in [before, nil] end)
+
+    # global closes healthy connections too, but not always the same ones.
+    for node <- nodes, do: Test.call(node, :sys, :get_state, [:global_name_server])
     Lab.await(fn -> Enum.all?(nodes, &(length(Test.call(&1, Node, :list, [])) == 2)) end)
     Lab.ready(nodes)
   end
 
   test "a peer that drops each connection gets five attempts" do
     [a, b] = nodes(2)
-    counter = Test.call(b, Connections, :idle, [])
-    Test.call(b, Connections, :drop_always, [a, counter])
-    drops = fn -> Test.call(b, Process, :info, [counter, :message_queue_len]) end
-    Lab.await(fn -> with {_, 6} <- drops.(), do: true end)
+
+    # An attempt that is cut short in its handshake has failed, so both ends must be up.
+    for _ <- 0..5 do
+      for {at, other} <- [{b, a}, {a, b}] do
+        Lab.await(fn -> Test.call(at, Node, :list, []) == [other] end)
+      end
+
+      true = Test.call(b, Node, :disconnect, [a])
+    end
+
     assert attempts(a, b) == 5
     assert attempts(b, a) == 0
   end

@@ -8,20 +8,6 @@ defmodule Lab.Connections do
 
   def reset(node), do: Port.close(socket(node))
 
-  @doc "Closes each connection to a node, and sends `:dropped` to `counter` for it."
-  def drop_always(node, counter) do
-    spawn(fn ->
-      :ok = :net_kernel.monitor_nodes(true)
-      drop(node, counter)
-    end)
-  end
-
-  defp drop(node, counter) do
-    Node.disconnect(node)
-    send(counter, :dropped)
-    receive do: ({:nodeup, ^node} -> drop(node, counter))
-  end
-
   def count_attempts do
     Code.ensure_loaded(:holt_reconnect)
     :erlang.trace_pattern(@attempt, true, [:call_count])
