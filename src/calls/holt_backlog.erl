@@ -5,19 +5,26 @@
 %%
 %% The row `{{Target, Sender}, From, To}' has the range of the numbers of a sender's queued casts.
 %% The row `{{{name, Registry, Key}, all}, From, To}' has that of all casts to a named process.
+%% The row `{{Target, failed_start}, Failure}' lasts as long as the courier that has met it.
 -module(holt_backlog).
 
 %% For senders and couriers
 -export([note_use/0, is_unused/0, standing/2, topic/2, await_queued/2]).
 -export([has_casts/1, await_casts/2, is_full/1, room_topic/1, progress/1, empty_topic/1]).
+-export([failed_start/1, failure_topic/1]).
 %% For the server
 -export([new_table/0, queued/3, left/2, recall_ended/2, recall/2, set_full/2, count/3]).
+-export([set_failed_start/2]).
+
+-export_type([failure/0]).
 
 %% In the dictionary of a process that has ever had a row.  Others need not look for one.
 -define(USED, '$holt_backlog').
 
 %% What can be full: the queue for a target, or the room of an instance.
 -type scope() :: holt_target:target() | atom().
+%% The number tells a failure from an earlier one with the same reason.
+-type failure() :: {Courier :: pid(), Number :: integer(), Why :: term()} | none.
 -type name() :: {Registry :: atom(), Key :: term()}.
 
 %% @doc Creates the table for the calling process.
@@ -121,6 +128,18 @@ progress(Instance) ->
 empty_topic(Instance) ->
     {?MODULE, Instance}.
 
+%% @doc Returns the last failure of a target's start that the courier of its queue has met.
+-spec failed_start(holt_target:target()) -> failure().
+failed_start(Target) ->
+    case lookup({Target, failed_start}) of
+        [{_, Failure}] -> Failure;
+        [] -> none
+    end.
+
+-spec failure_topic(holt_target:target()) -> holt_wait:topic().
+failure_topic(Target) ->
+    {?MODULE, {Target, failed_start}}.
+
 %% The table ends with the application.
 -spec lookup(Key :: term()) -> [tuple()].
 lookup(Key) ->
@@ -179,6 +198,14 @@ set_full(Scope, false) ->
         true -> delete({Scope, full});
         false -> ok
     end.
+
+-spec set_failed_start(holt_target:target(), failure()) -> ok.
+set_failed_start(Target, none) ->
+    true = ets:delete(?MODULE, {Target, failed_start}),
+    ok;
+set_failed_start(Target, Failure) ->
+    true = ets:insert(?MODULE, {{Target, failed_start}, Failure}),
+    holt_wait:wake(?MODULE, {Target, failed_start}).
 
 %% @doc Adds to the number of an instance's queues, and of its delivered casts.
 -spec count(Instance :: atom(), Queues :: -1..1, Delivered :: non_neg_integer()) -> ok.

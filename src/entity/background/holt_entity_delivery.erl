@@ -8,7 +8,7 @@
 %% For the entity
 -export([address/4, await/4, audit/1]).
 %% For the sandbox
--export([await/3, await_unsaved/3]).
+-export([await/3, await_unsaved/3, await_tried/3]).
 %% For the dashboard
 -export([waiting_for/1]).
 %% For spawn
@@ -125,6 +125,21 @@ await_unsaved(Sender, Receiver, Ms) ->
         end
     end,
     holt_wait:until([holt_backlog:topic(Target, Sender)], Try, holt_deadline:new(Ms), timeout).
+
+%% @doc Like {@link await_unsaved/3}.  A failure of the receiver's start also ends the wait.
+-spec await_tried(Sender :: pid(), Receiver :: address(), Ms :: non_neg_integer()) ->
+    ok | failed | timeout.
+await_tried(Sender, Receiver, Ms) ->
+    Target = {holt_target_entity, Receiver},
+    Try = fun() ->
+        case {holt_backlog:standing(Target, Sender), holt_backlog:failed_start(Target)} of
+            {behind, none} -> again;
+            {behind, _Failure} -> failed;
+            _ -> ok
+        end
+    end,
+    Topics = [holt_backlog:topic(Target, Sender), holt_backlog:failure_topic(Target)],
+    holt_wait:until(Topics, Try, holt_deadline:new(Ms), timeout).
 
 %% @doc Has the senders of these streams asked whether they are closed.
 -spec audit([stream()]) -> ok.

@@ -8,7 +8,7 @@
 %% is not returned expires.  A reply for which there is no room is left out, and its ticket stays.
 -module(holt_entity_receipts).
 
--export([find/2, add/4, encode/3, is_crowded/1, is_worth_a_write/3]).
+-export([find/2, add/4, without_replies/1, encode/3, is_crowded/1, is_worth_a_write/3]).
 
 -export_type([receipts/0]).
 
@@ -45,6 +45,14 @@ add(New, Now, Waiting, #{receipts := Old, horizon := Horizon, inbox := Inbox} = 
         receipts := maps:merge(maps:without(Expired, Old), New),
         horizon := lists:max([Horizon | [Deadline || {Deadline, _} <- Expired]])
     }.
+
+%% @doc Removes the replies to calls, which may show a deleted state.  Their callers may still
+%% repeat them, so the row keeps the tickets until their deadlines.  The counts of casts stay.
+-spec without_replies(row()) -> row().
+without_replies(#{receipts := Receipts} = Row) ->
+    Calls = [Ticket || Ticket <- maps:keys(Receipts), holt_cast_ticket:origin(Ticket) =:= error],
+    Bare = Row#{receipts := maps:merge(Receipts, maps:from_keys(Calls, deferred))},
+    holt_entity_due:keep([Deadline || {Deadline, _} <- Calls], Bare).
 
 %% @doc Encodes a row with the replies that fit, those of the `New' receipts first.  Only the state
 %% can be too large.

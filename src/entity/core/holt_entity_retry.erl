@@ -7,7 +7,7 @@
 -module(holt_entity_retry).
 
 -export([new/0, new/1, judge/4, note/2, failure/1, is_unsure/1, give_up/1]).
--export([is_outage/1]).
+-export([is_repeat/1, is_outage/1]).
 
 -export_type([history/0, verdict/0]).
 
@@ -18,17 +18,18 @@
 -record(history, {
     failure = timeout :: term(),
     unsure_rejections = 0 :: non_neg_integer(),
-    is_unsure = false :: boolean()
+    is_unsure = false :: boolean(),
+    is_repeat = false :: boolean()
 }).
 
 -opaque history() :: #history{}.
 -type ticket() :: holt_entity_row:ticket() | none.
 %% `pause': send it again after a backoff.  The others need none.  `expired': the entity has taken
 %% the deadline for passed.  `unhandled': its process has exited.  `newer_version': its code is
-%% older than the stored state.
+%% older than the stored state.  `not_started': its start has failed, for which casts pause too.
 -type verdict() ::
     {done, {exit, Reason :: term()} | {invalid, no_instance}}
-    | {pause | expired | unhandled | newer_version, history()}.
+    | {pause | expired | unhandled | newer_version | not_started, history()}.
 
 -spec new() -> history().
 new() ->
@@ -37,7 +38,7 @@ new() ->
 %% @doc Returns the history of a request that another process may have attempted already.
 -spec new(IsRepeat :: boolean()) -> history().
 new(IsRepeat) ->
-    #history{is_unsure = IsRepeat}.
+    #history{is_unsure = IsRepeat, is_repeat = IsRepeat}.
 
 %% @doc Judges an attempt that the entity has refused, or that has ended without a reply.
 -spec judge({error | exit, term()}, Operation :: term(), ticket(), history()) -> verdict().
@@ -57,6 +58,11 @@ judge({error, Why}, wake, none, #history{failure = Last} = History) ->
     case holt_store_error:is_rejection(Why) andalso not holt_store_error:is_rejection(Last) of
         true -> {pause, note_attempt(Why, History)};
         false -> failed(Why, none, History)
+    end;
+judge({error, Why}, {casts, _}, Ticket, History) ->
+    case holt_cast_delivery:is_failed_start(Why) of
+        true -> {not_started, note(Why, History)};
+        false -> failed(Why, Ticket, History)
     end;
 judge({error, Why}, _Operation, Ticket, History) ->
     failed(Why, Ticket, History);
@@ -95,8 +101,10 @@ failed(Why, _Ticket, History) ->
     end.
 
 -spec note_attempt(holt_entity:failure(), history()) -> history().
-note_attempt({outcome_unknown, Why}, History) -> History#history{failure = Why, is_unsure = true};
-note_attempt(Why, History) -> note(Why, History).
+note_attempt({outcome_unknown, Why}, #history{is_repeat = WasRepeat} = History) ->
+    History#history{failure = Why, is_unsure = true, is_repeat = WasRepeat orelse Why =/= stopped};
+note_attempt(Why, History) ->
+    note(Why, History).
 
 -spec is_transient(holt_entity:failure()) -> boolean().
 is_transient({outcome_unknown, Why}) -> Why =/= reply_lost andalso Why =/= clock_skew;
@@ -118,6 +126,12 @@ failure(#history{failure = Why}) ->
 -spec is_unsure(history()) -> boolean().
 is_unsure(#history{is_unsure = IsUnsure}) ->
     IsUnsure.
+
+%% @doc Like {@link is_unsure/1}, but for a deferred call that a stop has cut off before any write.
+%% Each deploy does that to all long polls, whose repeats need no receipt.
+-spec is_repeat(history()) -> boolean().
+is_repeat(#history{is_repeat = IsRepeat}) ->
+    IsRepeat.
 
 %% @doc Returns the result of a request that gets no further attempt.
 -spec give_up(history()) -> {exit, Reason :: term()} | {invalid, no_instance}.

@@ -44,9 +44,10 @@
 
 -type ticket() :: {DeadlineMs :: integer(), Unique :: term()}.
 -type receipt() :: {reply, term()} | deferred.
-%% `blank': the entity has no state, and the row exists only for casts, or for its receipts until
-%% the time `kept'.  The state in it is never read.  `changed': when the state last changed,
-%% if it expires.  `alarm': tells the alarm from an earlier one of the same time.
+%% `blank': the entity has no state, and the row exists only for casts, or for its receipts.  The
+%% state in it is never read.  `kept': the row stays until then, also after a delete.  `changed':
+%% when the state last changed, if it expires.  `alarm': tells the alarm from an earlier one of the
+%% same time.
 -type marks() :: #{
     blank => true,
     kept | changed => UnixMs :: integer(),

@@ -10,8 +10,8 @@
 %% For the entity
 -export([assume/2, assume_task/4, enter/3, leave/1, send_unsaved/1]).
 %% For the functions that a callback calls
--export([current/0, cast/2, send_earlier/2, delete/0, request_id/0, alarms/0, extend_chain/3]).
--export([owner/0, tasks/0, due_at/0, has_unsent/1]).
+-export([current/0, cast/2, await_stored/2, delete/0, request_id/0, alarms/0, extend_chain/3]).
+-export([owner/0, tasks/0, due_at/0, holds_cast/1, has_unsent/1]).
 %% For the dashboard
 -export([running/1]).
 %% For a node's stop
@@ -124,7 +124,7 @@ cast(Receiver, Message) ->
             _ = put(?KEY, Context#context{casts = Casts#{Address => {Kind, [Message | Earlier]}}}),
             ok;
         _Outside ->
-            ok = send_earlier(Receiver, ?ORDER_MS),
+            ok = await_stored(Receiver, ?ORDER_MS),
             send(Receiver, [Message])
     end.
 
@@ -140,6 +140,17 @@ stream_address({Type, Id} = Receiver, Outbox) ->
     ],
     hd(Former ++ [{Receiver, holt_entity_config:kind(Type)}]).
 
+%% @doc Returns whether the running callback has cast to a receiver.
+-spec holds_cast(address()) -> boolean().
+holds_cast(Receiver) ->
+    case get(?KEY) of
+        #context{run = #run{outbox = Outbox}, casts = Casts} when map_size(Casts) > 0 ->
+            {Address, _Kind} = stream_address(Receiver, Outbox),
+            is_map_key(Address, Casts);
+        _NoCasts ->
+            false
+    end.
+
 %% @doc Returns whether a request to a receiver would wait for the entity's stored casts.
 -spec has_unsent(address()) -> boolean().
 has_unsent(Receiver) ->
@@ -151,21 +162,17 @@ has_unsent(Receiver) ->
             false
     end.
 
-%% @doc Puts the entity's casts to a receiver ahead of a request to it.  The entity cannot wait for
-%% casts to itself.
--spec send_earlier(address(), Ms :: non_neg_integer()) -> ok.
-send_earlier(Receiver, Ms) ->
+%% @doc Lets the entity's stored casts to a receiver go ahead of a request to it.  The entity cannot
+%% wait for casts to itself.
+-spec await_stored(address(), Ms :: non_neg_integer()) -> ok.
+await_stored(Receiver, Ms) ->
     case get(?KEY) of
-        #context{address = Own, run = #run{outbox = Outbox}, casts = Casts} = Context ->
-            #context{couriers = Couriers} = Context,
-            {Address, Kind} = stream_address(Receiver, Outbox),
-            {_, Messages} = maps:get(Address, Casts, {Kind, []}),
-            _ = put(?KEY, Context#context{casts = maps:remove(Address, Casts)}),
+        #context{address = Own, run = #run{outbox = Outbox}, couriers = Couriers} ->
+            {Address, _Kind} = stream_address(Receiver, Outbox),
             case Receiver =/= Own andalso holt_stored_casts:unsent(Address, Outbox) of
                 {Stream, Last} -> holt_entity_delivery:await(Stream, Last, Ms, Couriers);
                 _NoneOrOwn -> ok
-            end,
-            send(Receiver, Messages);
+            end;
         _Outside ->
             ok
     end.
@@ -175,9 +182,7 @@ send_earlier(Receiver, Ms) ->
 send_unsaved(Casts) ->
     maps:foreach(fun(Receiver, {_Kind, Messages}) -> send(Receiver, Messages) end, Casts).
 
--spec send(address(), LatestFirst :: [term()]) -> ok.
-send(_Receiver, []) ->
-    ok;
+-spec send(address(), LatestFirst :: [term(), ...]) -> ok.
 send({_Type, Id} = Receiver, Messages) ->
     Send = fun(Message) -> ok = holt_outbox:send({holt_target_entity, Receiver}, Message) end,
     lists:foreach(Send, lists:reverse(Messages)),

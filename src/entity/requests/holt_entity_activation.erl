@@ -244,7 +244,7 @@ await_name(Type, {Pid, Actor, Seq}, Deadline) ->
     {ok, pid()} | again | failure().
 elsewhere(Type, Id, Deadline) ->
     Find = fun() -> holt_elsewhere:node_of(Type) end,
-    case {holt_entity_key:encode(Id), holt_deadline:within(Find, holt_deadline:left(Deadline))} of
+    case {holt_entity_key:of_id(Id), holt_deadline:within(Find, holt_deadline:left(Deadline))} of
         {{invalid, Cause}, _} -> {invalid, Cause};
         {_, {ok, {ok, Node}}} -> ask(Node, Type, Id, holt_deadline:left(Deadline));
         {_, {ok, error}} -> {invalid, no_instance};

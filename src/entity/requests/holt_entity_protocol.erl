@@ -10,11 +10,12 @@
 %%
 %% The previous release has to understand every form.  Repairs, erasures and named alarms are
 %% variants of an audit.  The contexts of the messages and the caller's Logger metadata end the
-%% chain, each as an entity that has given up long ago.
+%% chain, each as an entity that has given up long ago.  So does the mark of a repeated call.
 -module(holt_entity_protocol).
 
 -export([close/1, audit/1, repair/2, fire_alarm/1, erase/0, skip/1, drop/1, rewrite/1]).
--export([with_contexts/2, with_metadata/2, parse/4, request/4, sent_ms/2, is_from_application/1]).
+-export([as_repeat/1, with_contexts/2, with_metadata/2]).
+-export([parse/4, request/4, sent_ms/2, is_from_application/1]).
 
 -export_type([operation/0]).
 
@@ -22,6 +23,7 @@
 
 -define(METADATA, '$logger_metadata').
 -define(CONTEXTS, '$contexts').
+-define(REPEAT, {'$repeat', true}).
 -define(LONG_AGO_MS, -(1 bsl 32)).
 
 -type stream() :: holt_stored_casts:stream().
@@ -80,6 +82,11 @@ drop(Drop) ->
 rewrite(Rewrite) ->
     {audit, {rewrite, Rewrite}}.
 
+%% @doc Notes in a call's chain that another attempt with its ticket may still be under way.
+-spec as_repeat(Chain) -> Chain when Chain :: holt_entity_context:chain().
+as_repeat(Chain) ->
+    Chain ++ [{?REPEAT, ?LONG_AGO_MS}].
+
 %% @doc Moves the contexts of an operation's messages to its chain.
 -spec with_contexts(operation(), Chain) -> {operation(), Chain} when
     Chain :: holt_entity_context:chain().
@@ -134,6 +141,7 @@ request({holt_entity, Sent, Ticket, Confirm, Ms, Deadline, Chain, _} = Message, 
         class = Class,
         from = From,
         ticket = Ticket,
+        is_repeat = lists:keymember(?REPEAT, 1, Chain),
         confirm = Confirm,
         ms = Ms,
         deadline = Deadline,

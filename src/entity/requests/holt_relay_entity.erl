@@ -31,7 +31,7 @@
 %% @doc Returns whether this node can make a request to the entity.
 -spec check(Type :: atom(), Id :: term()) -> ok | not_ready | no_entity_type | bad_id.
 check(Type, Id) ->
-    case {holt_nif:is_open(Type), holt_entity_config:find(Type), holt_entity_key:encode(Id)} of
+    case {holt_nif:is_open(Type), holt_entity_config:find(Type), holt_entity_key:of_id(Id)} of
         {false, _, _} -> not_ready;
         {true, {invalid, _}, _} -> no_entity_type;
         {true, _, {invalid, _}} -> bad_id;

@@ -44,6 +44,8 @@
     confirm = false :: boolean(),
     chain = [] :: holt_entity_context:chain(),
     metadata = [] :: [atom()],
+    %% The process whose queued casts go first.
+    sender = self() :: pid(),
     %% The process that makes the call for a C program.
     proxy = none :: pid() | none,
     %% False once an entity has taken the deadline for passed, although the caller still waited.
@@ -112,19 +114,23 @@ request(Type, Id, Operation, Options, Sender) ->
     #{timeout := Ms, confirm := Confirm} = Options,
     Entity = {Type, Id},
     Caller = holt_entity_context:current(),
-    case chain(Caller, Entity, Ms) of
-        {ok, Chain} ->
+    case {chain(Caller, Entity, Ms), holt_entity_context:holds_cast(Entity)} of
+        {{ok, Chain}, false} ->
             Request = (new_request(Operation, Options))#request{
                 confirm = Confirm,
                 chain = Chain,
                 metadata = maps:get(metadata, Options, []),
+                sender = Sender,
                 proxy = proxy(Sender)
             },
             Run = fun() -> after_casts(Caller, Entity, Request, Ms, Sender) end,
             count_failure(holt_entity_hurry:during(Entity, Caller, Sender, Run), Entity);
-        {cycle, [Entity, Entity]} ->
+        %% The cast must not leave before the callback's save, and the request must not overtake it.
+        {{ok, _Chain}, true} ->
+            {exit, call_after_cast};
+        {{cycle, [Entity, Entity]}, _} ->
             {exit, calling_self};
-        {cycle, Path} ->
+        {{cycle, Path}, _} ->
             {exit, {call_cycle, Path}}
     end.
 
@@ -138,7 +144,7 @@ after_casts(_Caller, Callee, Request, Ms, Sender) ->
         {exit, Why} ->
             {exit, Why};
         _ClearOrWait ->
-            ok = holt_entity_context:send_earlier(Callee, holt_deadline:left(Deadline)),
+            ok = holt_entity_context:await_stored(Callee, holt_deadline:left(Deadline)),
             holt_call:run({?MODULE, Callee}, Request, holt_deadline:left(Deadline), Sender)
     end.
 
@@ -296,12 +302,45 @@ no_node(Type, #request{operation = Operation} = Request, Deadline) ->
         {Why, _} -> {done, give_up(note({store_error, Why}, Request))}
     end.
 
+%% A request behind its sender's casts gets the failure of the next start that their courier
+%% attempts.  The cause of an earlier one may be over.
 -spec behind(address(), #request{}, holt_deadline:deadline()) -> wait | holt_target:result().
-behind({Type, _Id}, Request, Deadline) ->
-    case holt_copy_refusal:everywhere(Type, Deadline) of
-        none -> wait;
-        Why -> give_up(note({store_error, Why}, Request))
+behind(Entity, Request, Deadline) ->
+    behind(holt_backlog:failed_start({?MODULE, Entity}), Entity, Request, Deadline).
+
+-spec behind(Earlier :: holt_backlog:failure(), address(), #request{}, holt_deadline:deadline()) ->
+    wait | holt_target:result().
+behind(Earlier, {Type, _Id} = Entity, #request{sender = Sender} = Request, Deadline) ->
+    Outcome =
+        case holt_copy_refusal:everywhere(Type, Deadline) of
+            none -> await_casts(Earlier, {?MODULE, Entity}, Sender, holt_deadline:left(Deadline));
+            Refusal -> {failed, {store_error, Refusal}}
+        end,
+    case {Outcome, holt_deadline:left(Deadline)} of
+        {{failed, Why}, _} -> give_up(note(Why, Request));
+        {again, Ms} when Ms > 0 -> behind(Earlier, Entity, Request, Deadline);
+        _ClearOrLate -> wait
     end.
+
+-spec await_casts(holt_backlog:failure(), holt_target:target(), pid(), Ms :: non_neg_integer()) ->
+    clear | again | {failed, Why :: term()}.
+await_casts(Earlier, Target, Sender, Ms) ->
+    Try = fun() ->
+        case {holt_backlog:standing(Target, Sender), holt_backlog:failed_start(Target)} of
+            {behind, none} -> again;
+            {behind, Earlier} -> end_pause(Earlier, Target);
+            {behind, {_Courier, _Number, Why}} -> {failed, Why};
+            _NotBehind -> clear
+        end
+    end,
+    Topics = [holt_backlog:topic(Target, Sender), holt_backlog:failure_topic(Target)],
+    holt_wait:await(Topics, Try, Ms).
+
+-spec end_pause(holt_backlog:failure(), holt_target:target()) -> again.
+end_pause({Courier, _Number, _Why}, Target) ->
+    {Scope, Key} = holt_backlog:topic(Target, Courier),
+    ok = holt_wait:wake(Scope, Key),
+    again.
 
 -spec not_activated(holt_entity_activation:failure(), #request{}) -> holt_target:step().
 %% The last member with newer code may have left.  The others then refuse the state again.
@@ -351,7 +390,14 @@ message(Pid, _Entity, #request{operation = {Kind, _}} = Request, _, _) when ?ARE
     Repeat = Request#request{confirm = holt_entity_retry:is_unsure(Request#request.history)},
     {casts, envelope(Pid, Repeat, holt_deadline:new(Ms), Ms)};
 message(Pid, _Entity, Request, Deadline, Ms) ->
-    {call, envelope(Pid, Request, Deadline, Ms)}.
+    {call, envelope(Pid, mark_repeat(Request), Deadline, Ms)}.
+
+-spec mark_repeat(#request{}) -> #request{}.
+mark_repeat(#request{ticket = Ticket, history = History, chain = Chain} = Request) ->
+    case Ticket =/= none andalso holt_entity_retry:is_repeat(History) of
+        true -> Request#request{chain = holt_entity_protocol:as_repeat(Chain)};
+        false -> Request
+    end.
 
 -spec envelope(pid(), #request{}, holt_deadline:deadline(), non_neg_integer()) -> tuple().
 envelope(Pid, Request, Deadline, Ms) ->
@@ -434,10 +480,19 @@ failed(Failure, Pid, Entity, #request{operation = Operation, ticket = Ticket} = 
     case holt_entity_retry:judge(Failure, Operation, Ticket, Request#request.history) of
         {done, Result} -> {done, Result};
         {pause, History} -> {pause, Request#request{history = History}};
+        {not_started, History} -> not_started(Request#request{history = History});
         {expired, History} -> {again, Request#request{history = History, is_timed = false}};
         {unhandled, History} -> unhandled(Pid, Entity, Request#request{history = History});
         {newer_version, History} -> {again, Request#request{history = History, older = unknown}}
     end.
+
+%% A C program waits for its confirmed cast, so it gets the failure as a caller does.
+-spec not_started(#request{}) -> holt_target:step().
+not_started(#request{is_borrowed = true} = Request) ->
+    {done, give_up(Request)};
+not_started(#request{history = History} = Request) ->
+    ok = holt_outbox:start_failed(holt_entity_retry:failure(History)),
+    {pause, Request}.
 
 -spec note(Why :: term(), #request{}) -> #request{}.
 note(Why, #request{history = History} = Request) ->
@@ -491,10 +546,9 @@ may_be_of_row({store_error, Reason}, #{store := Store}) ->
 may_be_of_row(_Why, _Config) ->
     false.
 
-%% An entity logs its own crash.
 -spec dropped(address(), pos_integer(), term()) -> ok.
-dropped(_Entity, _Count, {crashed, _}) -> ok;
-dropped({Type, Id}, Count, Why) -> holt_entity_log:dropped(Type, Id, Count, Why).
+dropped({Type, Id}, Count, Why) ->
+    holt_entity_log:dropped(Type, Id, Count, Why).
 
 -spec dropped_in_stop([{address(), pos_integer()}, ...], term()) -> ok.
 dropped_in_stop([{{Type, _}, _} | _] = Counts, Why) ->

@@ -87,7 +87,7 @@ add(Entries, Count) ->
 %% @doc Returns the stored form of a state, in this node's version.
 -spec peek(config(), Id :: term()) -> holt_target:result().
 peek(Config, Id) ->
-    Key = holt_entity_key:encode(Id),
+    Key = holt_entity_key:of_id(Id),
     case is_binary(Key) andalso holt_entity_pages:row(Config, Key) of
         false -> Key;
         none -> {ok, error};

@@ -9,7 +9,7 @@
 
 -type address() :: holt_stored_casts:address().
 -type noted() :: holt_sandbox_work:noted().
-%% `tried': a stored cast that has failed counts as done, and so does a task that takes long.
+%% `tried': a cast that has failed counts as done, and so does a task that takes long.
 -type goal() :: tried | applied.
 
 %% @doc Makes a request, and then waits for the continuations, due alarms and casts that it has
@@ -97,10 +97,12 @@ await_one({{task, {Runner, Entity, BeganMs}}, _} = Noted, Owner, Goal, Deadline)
     end;
 await_one({{called, Entity}, _} = Noted, Owner, _Goal, Deadline) ->
     await_done(Entity, Noted, Owner, Deadline);
-await_one({{queued, {Sender, Receiver}}, _} = Noted, Owner, _Goal, Deadline) ->
-    case await_queue(Sender, Receiver, holt_deadline:left(Deadline)) of
+await_one({{queued, {Sender, Receiver}}, _} = Noted, Owner, Goal, Deadline) ->
+    case await_queue(Goal, Sender, Receiver, holt_deadline:left(Deadline)) of
         ok ->
             await_done(Receiver, Noted, Owner, Deadline);
+        failed ->
+            true;
         timeout ->
             false
     end.
@@ -121,10 +123,15 @@ await_done(Entity, Noted, Owner, Deadline) ->
     true.
 
 %% The sender's node may have stopped.
--spec await_queue(Sender :: pid(), Receiver :: address(), Ms :: non_neg_integer()) -> ok | timeout.
-await_queue(Sender, Receiver, Ms) ->
+-spec await_queue(goal(), Sender :: pid(), Receiver :: address(), Ms :: non_neg_integer()) ->
+    ok | failed | timeout.
+await_queue(Goal, Sender, Receiver, Ms) ->
+    Arguments = [Sender, Receiver, Ms],
     try
-        erpc:call(node(Sender), holt_entity_delivery, await_unsaved, [Sender, Receiver, Ms])
+        case Goal of
+            tried -> erpc:call(node(Sender), holt_entity_delivery, await_tried, Arguments);
+            applied -> erpc:call(node(Sender), holt_entity_delivery, await_unsaved, Arguments)
+        end
     catch
         error:_ -> ok
     end.

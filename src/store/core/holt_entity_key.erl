@@ -4,14 +4,37 @@
 %% (include/holt/key.h), so every OTP release produces the same ones.
 -module(holt_entity_key).
 
--export([encode/1, decode/1, of_check/0, of_trial/1, sandbox_range/0, is_of_sandbox/1]).
+-export([of_id/1, encode/1, decode/1, of_check/0, of_trial/1, sandbox_range/0, is_of_sandbox/1]).
 
 %% PostgreSQL indexes keys of up to 2,704 bytes.
 -define(BYTES_MAX, 2048).
+%% HOLT_KEY_DEPTH_MAX, beyond which no registry takes a name.
+-define(DEPTH_MAX, 64).
 %% The start of a tuple of four, whose first element is an atom of 13 bytes.
 -define(SANDBOX, 104, 4, 119, 13).
 
--spec encode(term()) -> binary() | {invalid, not_an_id | {id_too_large, integer(), integer()}}.
+-type unstorable() :: not_an_id | {id_too_large, Bytes :: integer(), Max :: integer()}.
+
+%% @doc Like {@link encode/1} for the id of an entity, which is also the name of its process.
+-spec of_id(term()) -> binary() | {invalid, unstorable() | key_too_deep}.
+of_id(Id) ->
+    case fits(Id, ?DEPTH_MAX) of
+        true -> encode(Id);
+        false -> {invalid, key_too_deep}
+    end.
+
+%% An empty container takes no level, and nor does the tail of a list.
+-spec fits(term(), Levels :: integer()) -> boolean().
+fits([_ | _] = List, Levels) -> Levels > 0 andalso all_fit(List, Levels - 1);
+fits(Tuple, Levels) when is_tuple(Tuple) -> fits(tuple_to_list(Tuple), Levels);
+fits(Map, Levels) when is_map(Map) -> fits(maps:keys(Map) ++ maps:values(Map), Levels);
+fits(_Scalar, _Levels) -> true.
+
+-spec all_fit(Elements :: term(), Levels :: integer()) -> boolean().
+all_fit([Head | Tail], Levels) -> fits(Head, Levels) andalso all_fit(Tail, Levels);
+all_fit(Tail, Levels) -> fits(Tail, Levels).
+
+-spec encode(term()) -> binary() | {invalid, unstorable()}.
 encode(Id) ->
     try iolist_to_binary(bytes(Id)) of
         Key when byte_size(Key) =< ?BYTES_MAX -> Key;

@@ -22,6 +22,8 @@
     is_patient = false :: boolean(),
     %% When the last of its callers gives up, if all of them may be refused as overloaded.
     deadline = none :: integer() | none,
+    %% After this time the token of a missing row is no good for its save (holt_entity_attempts).
+    first_save_until = none :: integer() | none,
     %% Counts an entity's jobs.  The writer acknowledges that of the latest in a merged job.  The
     %% job of a courier has none.
     number = 0 :: non_neg_integer(),

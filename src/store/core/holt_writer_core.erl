@@ -325,6 +325,8 @@ include(Entity, Copy, #batch{keys = Keys} = Batch, #writer{copies = Copies, now 
             {Batch, add({timer, 0, {resume, [Entity]}}, Paused)};
         expired ->
             {Batch, replace(Entity, Copy, holt_writer_entity:cancel(Copy), Writer)};
+        too_late ->
+            {Batch, replace(Entity, Copy, holt_writer_entity:fence(Copy), Writer)};
         {Arguments, Started} ->
             Larger = #batch{
                 lanes = with_lane(holt_writer_entity:lane(Copy), Batch#batch.lanes),

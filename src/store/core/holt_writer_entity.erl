@@ -23,7 +23,7 @@
 
 -export([new/2, profile/1, key/1, lane/1, bytes/1, deadline/1, is_waiting/2, is_patient/2]).
 -export([submit/2, cancel/1, start/2, finish/4, pause/1, resume/1, refuse/2, shed/1]).
--export([announce/2, killed/1]).
+-export([fence/1, announce/2, killed/1]).
 
 -export_type([copy/0, waiter/0, result/0, ack/0]).
 
@@ -31,6 +31,8 @@
 
 -include("holt_writer.hrl").
 
+%% The token of a missing row, in a store that uses up its tokens.
+-define(NO_ROW, 0).
 -define(BACKOFF, {1, 2, 200}).
 %% A store that answers so many trials with another error takes none, and the code has to decide.
 -define(TRIAL_ERRORS_MAX, 5).
@@ -162,9 +164,13 @@ cancel(Copy) ->
 
 %% @doc Returns the arguments of the store's callback for the waiting job.  A late save still
 %% starts, since the entity would otherwise have to stop and load its state again.
--spec start(NowMs :: integer(), copy()) -> {[term()], copy()} | expired.
+-spec start(NowMs :: integer(), copy()) -> {[term()], copy()} | expired | too_late.
 start(Now, #copy{waiting = #job{operation = acquire, until = Until}}) when Until < Now ->
     expired;
+start(Now, #copy{waiting = #job{operation = {save, _, _}} = Job, token = ?NO_ROW} = Copy) when
+    Job#job.first_save_until < Now, (Copy#copy.profile)#profile.uses_up_tokens
+->
+    too_late;
 start(Now, #copy{waiting = Job, key = Key, token = Token, trial = {due, Refusal, _}} = Copy) ->
     {[work(Job), Refusal, Key, Token], Copy#copy{running = Job, began_ms = Now, waiting = none}};
 start(Now, #copy{waiting = Job, key = Key, token = Token} = Copy) ->
@@ -346,6 +352,13 @@ resume(Copy) ->
 -spec refuse(Reason :: term(), copy()) -> {[ack()], copy()}.
 refuse(Reason, #copy{waiting = Job} = Copy) ->
     fail({store_error, Reason}, Copy#copy{running = Job, waiting = none}).
+
+%% @doc Fails a first save that is too late: another copy may have made a row and removed it since.
+%% The callers that still wait are answered as if that copy had taken over.
+-spec fence(copy()) -> {[ack()], copy()}.
+fence(#copy{waiting = Job} = Copy) ->
+    {Acks, Failed} = fail(fenced, Copy#copy{running = Job, waiting = none}),
+    {[{Number, {error, timeout}, Replies} || {Number, _Fenced, Replies} <- Acks], Failed}.
 
 %% @doc Refuses the waiting job as overloaded.  Only an entity that was to be loaded can go on.
 -spec shed(copy()) -> {[ack()], copy()}.

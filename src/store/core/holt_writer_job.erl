@@ -62,6 +62,7 @@ combine(Earlier, Later) ->
         until = max(Earlier#job.until, Later#job.until),
         is_patient = Earlier#job.is_patient orelse Later#job.is_patient,
         deadline = later_deadline(Earlier, Later),
+        first_save_until = min(Earlier#job.first_save_until, Later#job.first_save_until),
         number = max(Earlier#job.number, Later#job.number),
         changes = Earlier#job.changes + Later#job.changes
     }.

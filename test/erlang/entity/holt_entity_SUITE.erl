@@ -350,7 +350,8 @@ stale_copy_is_fenced(Config) ->
 
 old_receipts_expire_safely(Config) ->
     start(Config, #{}),
-    Request = {holt_entity, {call, {add, n}}, {1000, make_ref()}, false, 5000, none, [], none},
+    Until = holt_deadline:new(30000),
+    Request = {holt_entity, {call, {add, n}}, {1000, make_ref()}, false, 30000, Until, [], none},
     call(a, get),
     Pid = holt_entity:whereis(?E, a),
     ?assertEqual({ok, 1, Pid}, gen_server:call(Pid, Request)),

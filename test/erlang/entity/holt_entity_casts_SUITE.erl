@@ -156,13 +156,12 @@ call_follows_earlier_casts(_Config) ->
     Slow = fun(State) -> timer:sleep(100), ?E:handle_cast({add, n}, State) end,
     ok = call(a, pay([b], Slow)),
     Ask = fun(_, State) ->
-        First = holt_entity:call(?E, b, get),
+        Found = holt_entity:call(?E, b, get),
         ok = holt_entity:cast(?E, b, Slow),
-        {reply, [First, holt_entity:call(?E, b, get)], State#{asked => true}}
+        {reply, Found, State#{asked => Found}}
     end,
-    ?assertEqual([#{n => 1}, #{n => 2}], call(a, Ask)),
-    ok = holt_entity:stop(?E, a),
-    ?assertEqual(#{n => 2}, call(b, get)).
+    ?assertEqual([#{n => 1}, #{n => 2}], [call(a, Ask), call(a, Ask)]),
+    await_equal(#{n => 3}, fun() -> call(b, get) end).
 
 slow_sender_delays_no_cast(_Config) ->
     start(#{}),
@@ -283,8 +282,12 @@ repeated_self_delete_casts_once(Config) ->
      || Handler <- [Leave, Close]
     ],
     await_equal({[b], none}, fun() -> holt_entity:list(?E) end),
-    holt_ct:wait_until(fun() -> rows(Config) =:= 1 end, 30000),
+    %% The row stays for the other attempts of these calls, and loses their replies.
+    await_equal([deferred], fun() -> lists:usort(maps:values(receipts(Config, a))) end),
     ?assertEqual(#{closed => 1}, stored(Config, b)).
+
+receipts(Config, Id) ->
+    map_get(receipts, row(Config, Id)).
 
 crashing_receiver_blocks_no_other(Config) ->
     start(#{}),

@@ -27,7 +27,7 @@
 -define(FOCUSES, [
     batches, batches, streams, streams, outage, backlog, senders, parting, herd, hot,
     alarms, erasure, constraint, failing, queued, waiting, deploys, readers, readers, steps,
-    tasks, tasks, tasks, tasks, fan_out
+    tasks, tasks, tasks, tasks, fan_out, repeats, repeats
 ]).
 
 %% Returns `ok', or a seed that fails and why.
@@ -142,11 +142,16 @@ draw_settings() ->
         %% How far ahead an alarm is set, and what its handler takes besides.
         alarm_in_ms => [0, 10, 3000],
         alarm_ms => [0],
+        %% The timeout of a call with `retry', and what its handler takes besides.
+        retry_ms => [5000],
+        retried_handler_ms => [0],
         %% How many alarms may follow a message, each set by the one before.
         steps => 0,
         %% How far messages lead to further ones, and the percentages of some things that they do.
         depth => one_of([1, 2, 3]),
         changes => one_of([30, 80, 80]),
+        %% Whether such a handler changes the value depends on the value that it finds.
+        declines => 0,
         alarms => one_of([10, 10, 40]),
         tasks => 0,
         task_names => [a, b],
@@ -186,6 +191,27 @@ focus(batches, Settings) ->
         rate := 35,
         deletes := false,
         operator := none
+    };
+%% Calls whose attempts outlast their reply, their timeout and the entity's row.
+focus(repeats, #{config := Config} = Settings) ->
+    LoadMs = one_of([3000, 20000, 150000]),
+    Settings#{
+        config := Config#{concurrency := infinity, expire_ms := one_of([infinity, 100, 3000])},
+        load := [retry, retry, retry, delete],
+        acts := between(3, 8),
+        entities := 1,
+        depth := 0,
+        alarms := 0,
+        defers := 0,
+        declines := 50,
+        operator := none,
+        retry_ms := [5000, 5000, 250000],
+        retried_handler_ms := [0, 0, 0, 10000, 100000, 200000],
+        load_ms := LoadMs,
+        faults_ms := LoadMs + 100,
+        faults := [messages, second_copy | [Fault || Fault <- [freeze, store], chance(50)]],
+        drops := 100,
+        rate := 35
     };
 %% A few stored casts that come late, to entities that stay active and often have no row.
 focus(streams, #{config := Config, faults := Faults} = Settings) ->

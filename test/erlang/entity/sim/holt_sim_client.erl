@@ -65,15 +65,17 @@ act(Operation, Node, Entity) when Operation =:= stop; Operation =:= delete ->
 act(Kind, Node, Entity) ->
     {Id, _} = Message = holt_sim_handler:new_message(),
     IsRetried = Kind =:= retry orelse (Kind =:= confirm andalso holt_sim:chance(30)),
-    IsRetried andalso put({ticket, Id}, {unix_ms(Node) + ?CALL_MS, Id}),
+    Ms = hd([one_of(holt_sim:setting(retry_ms)) || IsRetried] ++ [?CALL_MS]),
+    IsRetried andalso put({ticket, Id}, {unix_ms(Node) + Ms, Id}),
     Request = #request{
         operation = {call, Message},
         origin = call,
         class = call,
         ticket = fetch({ticket, Id}, none),
+        ms = Ms,
         confirm = Kind =:= confirm
     },
-    IsRetried andalso put({retried_until_ms, Id}, holt_sim:now() + ?CALL_MS),
+    IsRetried andalso put({retried_until_ms, Id}, holt_sim:now() + Ms),
     call(Node, Entity, Request, fun(Result) -> holt_sim_replies:returned(Id, Result) end).
 
 ignore(_Result) ->
@@ -115,7 +117,8 @@ offer(Node, Entity, Request, IsRepeat, Then) ->
     start(#call{node = Node, entity = Entity, request = Request, then = Then, history = History}).
 
 start(#call{node = Node, request = #request{origin = Origin} = Request, then = Then} = Call) ->
-    Ms = hd([holt_cast_delivery:courier_ms() || Origin =:= cast] ++ [?CALL_MS]),
+    Own = [Given || Given <- [Request#request.ms], Given =/= plain],
+    Ms = hd([holt_cast_delivery:courier_ms() || Origin =:= cast] ++ Own ++ [?CALL_MS]),
     IsUsers = Request#request.class =:= call,
     IsUsers andalso count(Node, 1),
     Finish = fun(Result) -> IsUsers andalso count(Node, -1), Then(Result) end,
@@ -161,6 +164,7 @@ send(Left, #call{node = Node, entity = Entity, request = Request} = Call) ->
         from = {caller(Node, Origin), Ref},
         ms = Ms,
         deadline = holt_sim:now() + Ms,
+        is_repeat = Origin =:= call andalso Request#request.ticket =/= none andalso is_repeat(Call),
         confirm = Request#request.confirm orelse (Origin =:= cast andalso is_unsure(Call))
     },
     Deliver = fun() -> holt_sim_entity:post(Copy, {request, Sent}) end,
@@ -215,11 +219,15 @@ judge(Failure, _Copy, #call{request = Request, history = Before, then = Then} = 
     case holt_entity_retry:judge(Failure, Operation, Ticket, Before) of
         {done, Result} -> Then(Result);
         {pause, History} -> pause(Call#call{history = History});
+        {not_started, History} -> pause(Call#call{history = History});
         {_AtOnce, History} -> attempt(Call#call{history = History})
     end.
 
 outcome({error, _} = Refusal) -> {ok, Refusal};
 outcome(Exit) -> Exit.
+
+is_repeat(#call{history = History}) ->
+    holt_entity_retry:is_repeat(History).
 
 is_unsure(#call{history = History}) ->
     holt_entity_retry:is_unsure(History).

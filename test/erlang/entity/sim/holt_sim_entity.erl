@@ -290,7 +290,9 @@ effect({run, Run}, #copy{id = Id, node = Node} = Copy) ->
     Result = holt_sim_handler:run(Run, Id),
     AlarmMs = [one_of(holt_sim:setting(alarm_ms)) || Run#run.callback =:= handle_alarm],
     CastMs = [one_of(holt_sim:setting(cast_ms)) || Run#run.callback =:= handle_cast],
-    Ms = lists:sum([one_of(holt_sim:setting(callback_ms)) | AlarmMs ++ CastMs]),
+    IsRetried = Run#run.callback =:= handle_call andalso Run#run.source =/= none,
+    CallMs = [one_of(holt_sim:setting(retried_handler_ms)) || IsRetried],
+    Ms = lists:sum([one_of(holt_sim:setting(callback_ms)) | AlarmMs ++ CastMs ++ CallMs]),
     holt_sim:note_work(Ms),
     at(Ms, Node, fun() -> return(Id, {returned, Result}) end);
 effect({flush, #job{number = Number} = Job}, #copy{id = Id, node = Node, entity = Entity} = Copy) ->

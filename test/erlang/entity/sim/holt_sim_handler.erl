@@ -37,6 +37,7 @@ script(Depth) ->
     #{
         bytes => one_of([0, 0, 40, 200]),
         changes => chance(setting(changes)),
+        declines => chance(setting(declines)),
         casts => [{between(1, setting(entities)), script(Depth - 1)} || _ <- lists:seq(1, Count)],
         continues => Next(20),
         infos => Next(8),
@@ -200,6 +201,8 @@ value(Key, #{then := grow, deletes := false, defers := false}, #run{callback = h
     hd([binary:copy(<<"x">>, Max) || Max < 10000] ++ [Key]);
 value(Key, #{then := unindexable, deletes := false, defers := false}, #run{caller = {_, _}}) ->
     hd([-Key || map_get(index, setting(config))] ++ [Key]);
+value(Key, #{declines := true}, #run{callback = handle_call, value = Value} = Run) ->
+    hd([Key || erlang:phash2({Run#run.arguments, Value}, 2) =:= 0] ++ [Value]);
 value(Key, #{changes := true}, _Run) ->
     Key;
 value(Key, #{alarms := [_ | _]}, #run{callback = handle_alarm}) ->

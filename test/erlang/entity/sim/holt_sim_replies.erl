@@ -120,6 +120,8 @@ sent({_Node, Ref}, Reply) ->
             {error, _} = Reply
     end.
 
+says({error, {outcome_unknown, deferred}}, #request{ticket = {_, _}} = Request, Copy) ->
+    says({error, {outcome_unknown, stopped}}, Request, Copy);
 says({error, {outcome_unknown, Why}}, #request{operation = {call, {Id, _}}} = Request, Copy) when
     Why =:= timeout; Why =:= stopped
 ->
@@ -197,8 +199,8 @@ is_handled(Id) ->
 %%--------------------------------------------------------------------
 %% At the caller
 
-returned(_Id, {ok, _}) ->
-    ok;
+returned(Id, {ok, _}) ->
+    put({has_returned, Id}, true);
 returned(_Id, {exit, timeout}) ->
     ok;
 returned(Id, {exit, Why}) ->
@@ -208,14 +210,15 @@ returned(Id, {exit, Why}) ->
 
 ends_retries(Id, {outcome_unknown, Why}) -> ends_retries(Id, Why);
 ends_retries(Id, {store_error, Reason}) -> holt_sim_constraint:ends_retries(Id, Reason);
-ends_retries(_Id, Why) -> not lists:member(Why, [fenced, nodedown, killed, stopped]).
+ends_retries(_Id, Why) -> not lists:member(Why, [fenced, nodedown, killed, stopped, deferred]).
 
-%% Without a fault, only a deferred call can end with an unknown outcome.  Only such a call, or one
-%% to an entity with a small row, can lose its reply.
+%% Without a fault, only a deferred call can end with an unknown outcome.  Only such a call can lose
+%% its reply, or one to an entity that has a small row or has been deleted since.
 failed(Id, {outcome_unknown, Cause} = Why) ->
     #{defers := Defers} = get({script, Id}),
     IsSmall = map_get(state_bytes_max, holt_sim:setting(config)) < ?LARGE_BYTES,
-    ?ENSURE(Cause =/= reply_lost orelse Defers orelse IsSmall, {reply_lost, Id}),
+    MayLose = Defers orelse IsSmall orelse fetch(last_clear, 0) > Id,
+    ?ENSURE(Cause =/= reply_lost orelse MayLose, {reply_lost, Id}),
     ?ENSURE(Defers orelse not holt_sim:is_graceful(), {call_failed, Id, Why});
 failed(Id, Why) ->
     IsOwn = Why =:= overloaded orelse get({has_failed, Id}) =:= true,

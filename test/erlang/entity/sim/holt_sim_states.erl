@@ -16,6 +16,7 @@
 
 %% The casts that a lost node has left in a row are delivered after this time.
 -define(RESUME_MS, 3000).
+-define(KEPT_MS, 60000).
 
 %% Returns the latest state of a copy, which may not be stored yet.
 of_copy(Copy) ->
@@ -81,6 +82,8 @@ accepted(#result{id = Id, key = Key, value = Value} = Result, Copy, Effects) ->
     Before = of_copy(Copy),
     Deletes = Result#result.deletes orelse get({is_deleted, Copy}) =:= true,
     Deletes andalso put({is_deleted, Copy}, true),
+    Deletes andalso put(last_clear, holt_sim:id()),
+    Deletes andalso update({deleted_ms, Id}, unix_ms(Copy), fun(First) -> First end),
     After = next(Result#result{deletes = Deletes}, Before, unix_ms(Copy)),
     HasChanged = Deletes orelse After =/= Before orelse has_save(Result),
     Writes = [Job || {store, #job{operation = Operation} = Job, _} <- Effects, is_write(Operation)],
@@ -152,6 +155,7 @@ effect({emit, {discarded, {alarm, Key}}}, Copy) ->
     ?ENSURE(holt_sim_turns:operation(Copy) =:= Discard, {alarm_lost, Copy}),
     put({discarded, Copy}, {discard, Before, Before#state{key = holt_sim:id(), alarms = Others}});
 effect({run, #run{callback = fill}}, Copy) ->
+    put(last_clear, holt_sim:id()),
     put({fill_began_ms, Copy}, unix_ms(Copy));
 effect({exit, _}, Copy) ->
     HasShownAll = get({unshown, Copy}) =:= undefined orelse get({store_failed, Copy}) =:= true,
@@ -191,7 +195,9 @@ stamp(Gathered, Copy) ->
 
 %% Only a delete or an expiry removes a state.  If the row has to stay, `fill' runs between the
 %% decision and the write, and the clock may step back meanwhile.
-clears(Number, Before, #{outbox := Outbox}, Copy) ->
+clears(Number, Before, #{outbox := Outbox, receipts := Receipts}, Copy) ->
+    Replies = [Id || {reply, {Id, _Key, _Value}} <- maps:values(Receipts)],
+    ?ENSURE(Replies =:= [], {reply_outlasts_delete, Replies}),
     Now = max(unix_ms(Copy), fetch({fill_began_ms, Copy}, 0)),
     erase({fill_began_ms, Copy}),
     IsDeleted = lists:member(holt_sim_turns:operation(Copy), [delete, erase]),
@@ -287,26 +293,30 @@ commit({Cause, Before, #state{key = Key, value = Value} = After}, Entity) ->
 commit(Fun, _Entity) ->
     Fun().
 
+%% In PostgreSQL no attempt of a call is stored after its reply, unless a clock is far off.
 stored_once(#result{id = Id, callback = Callback} = Result, Entity) ->
+    IsFinal =
+        get({has_returned, Id}) =:= true andalso holt_sim:setting(store) =:= postgres andalso
+            not lists:member(clock, holt_sim:setting(faults)),
+    ?ENSURE(not IsFinal, {stored_after_reply, Id}),
     case put({stored_at, Id}, holt_sim:id()) of
         undefined -> holt_sim_casts:applied(Result);
         When -> ?ENSURE(may_repeat(Id, Callback, When, Entity), {stored_twice, Id})
     end.
 
-%% A delete also removes the receipts.  That of a call which has deleted its entity stays until the
-%% call's deadline.
+%% A delete keeps the ticket of a call until its deadline, and that of the deleting call for at most
+%% a minute.  It removes the receipts of casts.
 may_repeat(Id, Callback, When, Entity) ->
     case {get({ticket, Id}), fetch({cleared, Entity}, {0, none})} of
         {undefined, _} ->
             false;
-        {{DeadlineMs, _}, {_, Id}} when Callback =:= handle_call ->
+        {{DeadlineMs, _}, {ClearedAt, _}} when Callback =:= handle_call ->
             #now{unix_ms = Now} = holt_sim:clocks(world),
-            Now >= DeadlineMs orelse lists:member(clock, holt_sim:setting(faults));
+            IsOver = Now >= min(DeadlineMs, fetch({deleted_ms, Id}, DeadlineMs) + ?KEPT_MS),
+            ClearedAt > When andalso (IsOver orelse lists:member(clock, holt_sim:setting(faults)));
         %% Each of the batches that have had this cast has lost its receipt.
         {batch, {ClearedAt, _}} ->
-            ClearedAt > Id;
-        {_Ticket, {ClearedAt, _}} ->
-            ClearedAt > When
+            ClearedAt > Id
     end.
 
 %%--------------------------------------------------------------------

@@ -51,10 +51,10 @@ left(Id, How) ->
             ?ENSURE(may_drop(Id, Why), {cast_dropped, Id, Why})
     end.
 
-%% A queue gives a cast up only if a callback has failed or the entity has stayed out of reach.  If
-%% a clock is wrong or the row is small, the entity may also be unable to tell whether it has it.
+%% A queue gives a cast up only if the entity has stayed out of reach or has kept failing to start.
+%% If a clock is wrong or the row is small, the entity may be unable to tell whether it has it.
 may_drop(Id, {outcome_unknown, Why}) -> may_drop(Id, Why);
-may_drop(_Id, {crashed, _}) -> true;
+may_drop(_Id, {crashed, _}) -> holt_sim:now() >= ?DOWN_MS;
 may_drop(_Id, {backlog_too_large, _, _}) -> true;
 may_drop(Id, nodedown) -> holt_sim:now() - fetch({alive_ms, Id}, 0) >= ?DOWN_MS;
 may_drop(Id, killed) -> may_drop(Id, nodedown) orelse fetch({kills, Id}, 0) >= ?KILLS_MAX;
