@@ -147,7 +147,8 @@ ticket_outlasts_a_long_wait(_Config) ->
     1 = call(a, {add, n}),
     Send = fun(Operation, AgeMs) ->
         Ticket = {os:system_time(millisecond) - AgeMs, make_ref()},
-        Message = {holt_entity, Operation, Ticket, false, 30000, none, [], none},
+        Deadline = holt_deadline:new(30000),
+        Message = {holt_entity, Operation, Ticket, false, 30000, Deadline, [], none},
         gen_server:send_request(holt_entity:whereis(?E, a), Message)
     end,
     Cast = Send({casts, [{add, cast}]}, 300000),
