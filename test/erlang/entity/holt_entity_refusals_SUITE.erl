@@ -115,12 +115,12 @@ call_after_a_cast_fails(_Config) ->
 too_large_cast_waits_for_its_callback(_Config) ->
     start(#{}),
     Pay = fun(State) ->
-        cast(b, {add, binary:copy(<<0>>, 17000000)}),
+        cast(b, {add, 1, binary:copy(<<0>>, 17000000)}),
         {reply, catch call(b, get), [binary:copy(<<0>>, 2000000) | State]}
     end,
     ?assertMatch({state_too_large, _, _}, failure(a, Pay)),
     ok = holt_entity:await_casts(?MODULE),
-    ?assertEqual(0, length(call(b, get))).
+    ?assertEqual([], call(b, get)).
 
 deep_id_is_refused_everywhere(_Config) ->
     start(#{}),
@@ -204,4 +204,5 @@ handle_call(get, _From, State) -> {reply, State, State};
 handle_call({add, N}, _From, State) -> {reply, ok, [N | State]};
 handle_call(Fun, _From, State) -> Fun(State).
 
-handle_cast({add, N}, State) -> {noreply, [N | State]}.
+handle_cast({add, N}, State) -> {noreply, [N | State]};
+handle_cast({add, N, _Padding}, State) -> {noreply, [N | State]}.
