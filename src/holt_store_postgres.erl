@@ -168,6 +168,11 @@ holt_features(#{table := Table, resends := Resends}) ->
         has_signed => fun holt_postgres_signer:has_signed/1,
         signatures => fun holt_postgres_witness:last/1,
         signers => fun holt_postgres_witness:signers/1,
+        announce => fun holt_postgres_signer:announce/2,
+        look => fun holt_postgres_witness:look/2,
+        last_look => fun holt_postgres_witness:last_hosts/1,
+        type_marks => fun holt_postgres_types:read/2,
+        mark_types => fun holt_postgres_types:write/2,
         mark_hosts => fun holt_postgres_signer:mark_hosts/2,
         marked_hosts => fun holt_postgres_witness:task_hosts/2,
         doubt_tokens => fun holt_postgres_witness:doubt/1

@@ -54,7 +54,8 @@ act({clear, _Type, Mark}, Job) ->
 act({fence, _Type, Mark}, #{source := Source} = Job) ->
     _ = [each_page(source, fence, [Mark], Job) || holt_entity_store:has(fence, Source)],
     Job;
-act({copy, _Type, Mark}, Job) ->
+act({copy, _Type, Mark}, #{target := Target} = Job) ->
+    ok = use(target, mark_types, [[holt_store_types:own_mark(Target)]], Job),
     Stamp = stamp(Job),
     Copy = fun(Rows) ->
         ok = write([copied(Row, Job) || Row <- Rows], Mark, Job),

@@ -10,6 +10,10 @@
 %% In PostgreSQL the signatures of the other writers usually vouch for the token instead
 %% ({@link holt_signature}).  They do so for a minute, since not every writer signs.
 %%
+%% In PostgreSQL and SQLite, a token also needs the <em>trust</em> of {@link holt_occupancy}.
+%% Without that, each request waits for a check which begins after its arrival.  The requests that
+%% are in the mailbox by then, the <em>backlog</em>, share it.
+%%
 %% While the store gives no answer, the copy keeps asking, but no request waits for that.
 %%
 %% Despite signatures, a token is checked after 3 s while a script, another cluster, the far side of
@@ -22,6 +26,8 @@
 -export([new/0, need/2, good_until/1, refresh_at/1]).
 -export([confirmed/2, vouched/3, members_changed/2, asked/2, overdue/2, failed/2]).
 
+-export([trusted/2, is_distrusted/1, backlog_begins/2, backlog_ends/1]).
+
 -export_type([freshness/0]).
 
 -define(FRESH_MS, 3000).
@@ -32,6 +38,8 @@
 -define(AGAIN_MS, 500).
 %% A handler's `receive' may have taken the answer to a check.
 -define(LOST_MS, 30000).
+%% It may also have taken the message that ends a backlog.
+-define(BACKLOG_MS, 1000).
 
 -record(freshness, {
     confirmed_ms = none :: time(),
@@ -42,7 +50,11 @@
     %% The start of a check that is under way.
     asked_ms = none :: time(),
     %% When a check has last gone unanswered, unless the token was confirmed since.
-    failed_ms = none :: time()
+    failed_ms = none :: time(),
+    %% `unlimited' in a store that shows no other cluster.
+    trust = unlimited :: holt_occupancy:trust() | unlimited,
+    %% The start of the check that the backlog shares.
+    backlog_ms = none :: time()
 }).
 
 -opaque freshness() :: #freshness{}.
@@ -56,7 +68,9 @@ new() ->
 -spec need(NowMs :: integer(), freshness()) -> none | refresh | check.
 need(Now, #freshness{failed_ms = none, confirmed_ms = Ms, changed_ms = ChangedMs} = Freshness) ->
     IsOutdated = ChangedMs =/= none andalso ChangedMs >= Ms,
+    IsCovered = Now < trusted_until(Freshness) orelse is_in_backlog(Now, Freshness),
     case Freshness of
+        #freshness{} when not IsCovered -> check;
         #freshness{check_at = At} when IsOutdated; Now >= At -> check;
         #freshness{refresh_at = At, asked_ms = none} when Now >= At -> refresh;
         #freshness{} -> none
@@ -70,12 +84,26 @@ need(Now, #freshness{failed_ms = FailedMs}) ->
         _ -> none
     end.
 
+%% Returns a time that has passed if the token is not trusted.  `infinity' is later than any time.
+-spec trusted_until(freshness()) -> time() | infinity.
+trusted_until(#freshness{trust = unlimited}) -> infinity;
+trusted_until(#freshness{confirmed_ms = none}) -> infinity;
+trusted_until(#freshness{trust = {any, Until}}) -> Until;
+trusted_until(#freshness{trust = {After, Until}, confirmed_ms = Ms}) when After < Ms -> Until;
+trusted_until(#freshness{confirmed_ms = Ms}) -> Ms.
+
+-spec is_in_backlog(NowMs :: integer(), freshness()) -> boolean().
+is_in_backlog(_Now, #freshness{backlog_ms = none}) ->
+    false;
+is_in_backlog(Now, #freshness{backlog_ms = Since, confirmed_ms = Ms}) ->
+    Ms >= Since andalso Now < Since + ?BACKLOG_MS.
+
 %% @doc Returns a time before which {@link need/2} is `none', if the last check has succeeded.
 -spec good_until(freshness()) -> time().
 good_until(#freshness{failed_ms = none, confirmed_ms = Ms, changed_ms = ChangedMs} = Freshness) when
     is_integer(Ms), ChangedMs =:= none orelse ChangedMs < Ms
 ->
-    Freshness#freshness.refresh_at;
+    min(Freshness#freshness.refresh_at, trusted_until(Freshness));
 good_until(_Freshness) ->
     none.
 
@@ -88,12 +116,13 @@ refresh_at(GoodMs) ->
 -spec confirmed(Ms :: integer(), freshness()) -> freshness().
 confirmed(Ms, #freshness{confirmed_ms = Later} = Freshness) when Later =/= none, Later > Ms ->
     Freshness;
-confirmed(Ms, #freshness{changed_ms = ChangedMs}) ->
-    #freshness{
+confirmed(Ms, Freshness) ->
+    Freshness#freshness{
         confirmed_ms = Ms,
         refresh_at = refresh_at(Ms),
         check_at = Ms + ?FRESH_MS,
-        changed_ms = ChangedMs
+        asked_ms = none,
+        failed_ms = none
     }.
 
 %% @doc Notes that no writer which signs has taken the token between these times.
@@ -108,6 +137,23 @@ vouched(AfterMs, UntilMs, #freshness{confirmed_ms = Ms} = Freshness) when
     };
 vouched(_AfterMs, _UntilMs, Freshness) ->
     Freshness.
+
+-spec trusted(holt_occupancy:trust(), freshness()) -> freshness().
+trusted(Trust, Freshness) ->
+    Freshness#freshness{trust = Trust}.
+
+-spec is_distrusted(freshness()) -> boolean().
+is_distrusted(#freshness{trust = Trust}) ->
+    Trust =:= none.
+
+%% @doc Notes that a check begins, which serves the requests until {@link backlog_ends/1}.
+-spec backlog_begins(NowMs :: integer(), freshness()) -> freshness().
+backlog_begins(Now, Freshness) ->
+    Freshness#freshness{backlog_ms = Now}.
+
+-spec backlog_ends(freshness()) -> freshness().
+backlog_ends(Freshness) ->
+    Freshness#freshness{backlog_ms = none}.
 
 -spec members_changed(Ms :: integer(), freshness()) -> freshness().
 members_changed(Ms, Freshness) ->

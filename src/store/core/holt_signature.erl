@@ -24,6 +24,7 @@
 
 -export([new/4, anonymous/1, ring/1, kind/1, doubt_until/3]).
 -export([farewell/1, signers/3, task_mark/2, is_task_kind/1, task_hosts/3]).
+-export([announcement/2, hosts/1]).
 -export([valid_ms/0, kept_ms/0]).
 
 -export_type([signature/0, standing/0, seen/0]).
@@ -33,10 +34,12 @@
 -define(ANONYMOUS, 0).
 -define(FAREWELL, <<"$holt_left">>).
 -define(TASKS, "$holt_tasks/").
+-define(HOSTS, "$holt_hosts/").
 -define(SIGNATURE(Kind, Actor, Ring, Names),
     <<?FORMAT, Size:16, Kind:Size/binary, Actor:64, Ring:64, Names/binary>>
 ).
 
+%% An announcement is a signature, so this is at least holt_occupancy:valid_ms/0.
 -define(VALID_MS, 10000).
 -define(KEPT_MS, 60000).
 
@@ -105,6 +108,25 @@ task_hosts(Kind, Seen, After) ->
         Its =:= <<?TASKS, Kind/binary>>,
         Until - ?VALID_MS > After
     ].
+
+%% @doc Returns the signature that serves as an announcement of {@link holt_occupancy}.  Like a
+%% farewell, it casts doubt on no token.
+-spec announcement(Kind :: binary(), Host :: holt_nif:actor()) -> signature().
+announcement(Kind, Host) ->
+    new(<<?HOSTS, Kind/binary>>, Host, none, []).
+
+%% @doc Returns the announced hosts by kind.  An announcement ends with its host's farewell.
+-spec hosts(seen()) -> #{Kind :: binary() => [{holt_nif:actor(), UntilMs :: integer()}]}.
+hosts(Seen) ->
+    Left = maps:from_list([
+        {Host, Until - ?VALID_MS}
+     || {?SIGNATURE(Its, Host, _, _), Until} <- Seen, Its =:= ?FAREWELL
+    ]),
+    Found = [
+        {Kind, {Host, min(Until, maps:get(Host, Left, Until))}}
+     || {?SIGNATURE(Its, Host, _, _), Until} <- Seen, <<?HOSTS, Kind/binary>> <- [Its]
+    ],
+    maps:groups_from_list(fun({Kind, _}) -> Kind end, fun({_, Host}) -> Host end, Found).
 
 %% @doc Identifies the members among which ids are placed.
 -spec ring([{holt_nif:actor(), Weight :: non_neg_integer()}]) -> pos_integer().

@@ -11,8 +11,9 @@
 
 -export_type([cause/0]).
 
-%% `row': the data of one row.  `lock': another transaction has that row.  `refusal': the store
-%% answers, but may take no row, as when it is read-only.  `outage': it has given no clear answer.
+%% `row': the data of one row.  `lock': another transaction has that row, or another cluster may.
+%% `refusal': the store answers, but may take no row, as when it is read-only.  `outage': it has
+%% given no clear answer.
 -type cause() :: none | row | lock | refusal | outage.
 
 %% @doc Returns whether an error lies in the data of the row, so that no repeat can succeed.  The
@@ -78,7 +79,7 @@ original(Failure) -> Failure.
 -spec cause(holt_entity_store:result()) -> cause().
 cause({in_doubt, _Token, Failure}) ->
     cause(Failure);
-cause({transient, locked}) ->
+cause({transient, Reason}) when Reason =:= locked; Reason =:= other_cluster ->
     lock;
 cause({transient, _Reason}) ->
     outage;

@@ -107,6 +107,8 @@ new(Side, First, Before) ->
 -spec verdict(state()) -> verdict().
 verdict(#state{table = {closed, Why}}) ->
     {refused, Why};
+verdict(#state{table = {unfit, {stray_rows, _Kinds} = Why}}) ->
+    {refused, Why};
 verdict(#state{own = {refused, Node}}) ->
     {refused, {other_rows, Node}};
 verdict(#state{phase = {_YieldedOrRefused, Node}, side = Side}) ->

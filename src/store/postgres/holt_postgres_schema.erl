@@ -127,7 +127,8 @@ refuse_outside(Schema, {_, Name} = Table, Version) ->
     HasVersion = [[" AND ", columns_of_version_2(Table), " = 3"] || Version =:= 2],
     HasData = [
         ["row_security_active(", oid(Table), ") OR EXISTS (SELECT FROM ", quoted(Table)],
-        [" WHERE kind <> '$holt_nodes'", [" AND fields IS NOT NULL" || Version =:= 2], ")"]
+        " WHERE kind NOT IN ('$holt_nodes', '$holt_types')",
+        [[" AND fields IS NOT NULL" || Version =:= 2], ")"]
     ],
     Refusal = [
         ["RAISE EXCEPTION 'this migration runs for the prefix %, but the table ", Name],

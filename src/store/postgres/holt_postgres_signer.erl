@@ -8,7 +8,7 @@
 -module(holt_postgres_signer).
 
 -export([offer/3, start_renewal/1, stay_visible/1, cover/1, cover/2, has_signed/1, write/2]).
--export([mark_hosts/2]).
+-export([announce/2, mark_hosts/2]).
 
 -export_type([signing/0, renewal/0]).
 
@@ -77,9 +77,10 @@ cover(Renewal, Handle) ->
 
 %% @doc Returns whether the table may still show a signature of this node.
 -spec has_signed(handle()) -> boolean().
-has_signed(Handle) ->
+has_signed(#{scope := Scope} = Handle) ->
     IsKept = fun(Until) -> holt_deadline:left(Until + holt_signature:kept_ms()) > 0 end,
-    lists:any(IsKept, maps:values(valid(Handle))).
+    Announced = [Ms || Ms <- [holt_node_facts:get({?MODULE, announced, Scope})], Ms =/= none],
+    lists:any(IsKept, Announced ++ maps:values(valid(Handle))).
 
 %% A copy that was killed may have a successor here, which its signature does not concern.
 -spec has_lost_copy(handle()) -> boolean().
@@ -171,6 +172,16 @@ lacks_signatures(#{quoted_table := Table} = Handle) ->
         " WHERE kind = '$holt_nodes' AND lease_until > now() - interval '1 day' LIMIT 1"
     >>,
     holt_postgres_query:send_text(Handle, Sql, []) =:= {ok, []}.
+
+%% @doc Stores up to 128 announcements of {@link holt_occupancy}.  A table that takes none shows no
+%% stranger either.
+-spec announce(handle(), [{Kind :: binary(), holt_nif:actor()}, ...]) -> ok | {error, term()}.
+announce(#{scope := Scope} = Handle, Hosts) ->
+    case write(Handle, [holt_signature:announcement(Kind, Host) || {Kind, Host} <- Hosts]) of
+        {ok, true} -> holt_node_facts:put({?MODULE, announced, Scope}, holt_deadline:now_ms());
+        {ok, false} -> ok;
+        {error, Reason} -> {error, Reason}
+    end.
 
 %% @doc Stores up to 128 marks of {@link holt_task_marks}.
 -spec mark_hosts(handle(), [{Kind :: binary(), holt_nif:actor()}, ...]) -> ok | {error, term()}.

@@ -13,7 +13,7 @@
 -module(holt_postgres_witness).
 
 -export([last/1, is_recent/2, prepare/1, note/4, doubt/1, note_support/2, signers/1]).
--export([task_hosts/2]).
+-export([look/2, last_hosts/1, task_hosts/2]).
 
 -export_type([question/0]).
 
@@ -58,13 +58,29 @@ note(#{scope := Scope}, Kinds, {BeganMs, Known}, Answer) ->
     ok = holt_node_facts:put({?MODULE, Scope, batches}, Batches),
     Seen = own_doubts(Scope, Now) ++ Found,
     ByKind = maps:groups_from_list(fun({Signature, _}) -> holt_signature:kind(Signature) end, Seen),
+    Hosts = holt_signature:hosts(Found),
     Publish = fun(Kind) ->
+        Announced = {BeganMs, maps:get(Kind, Hosts, [])},
+        ok = holt_node_facts:put({?MODULE, Scope, hosts, Kind}, Announced),
         OfKind = maps:get(any, ByKind, []) ++ maps:get(Kind, ByKind, []),
         holt_node_facts:put({?MODULE, Scope, Kind}, {BeganMs, OfKind})
     end,
     Marks = [Its || {Kind, Its} <- maps:to_list(ByKind), holt_signature:is_task_kind(Kind)],
     ok = holt_node_facts:put({?MODULE, Scope, task_marks}, lists:append(Marks)),
     lists:foreach(Publish, Kinds).
+
+%% @doc Reads the signatures now.  No row has the empty kind and key.
+-spec look(handle(), Kinds :: [binary()]) -> ok | {error, term()}.
+look(Handle, Kinds) ->
+    {Known, Question} = prepare(Handle),
+    case holt_postgres_query:send(Handle, {token_and_signatures, 1}, [<<>>, <<>>, Known]) of
+        {ok, [[<<>>, Answer, _]]} -> note(Handle, Kinds, Question, Answer);
+        Other -> holt_postgres_query:failure(Other)
+    end.
+
+-spec last_hosts(handle()) -> holt_occupancy:look().
+last_hosts(#{scope := Scope, kind := Kind}) ->
+    holt_node_facts:get({?MODULE, Scope, hosts, Kind}).
 
 %% @doc Returns the hosts whose marks the last look has shown, and are at most this old.
 -spec task_hosts(handle(), WithinMs :: pos_integer()) -> {ok, [holt_nif:actor()]}.

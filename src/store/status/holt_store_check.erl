@@ -54,9 +54,27 @@ have_rows(Group) ->
 
 -spec survey([subscriber(), ...]) -> [holt_store_identity:table()].
 survey(Group) ->
-    Survey = holt_entity_store:survey(most_patient(Group)),
+    Marked = [Store || #{store := Store} = Subscriber <- Group, has_type_mark(Subscriber)],
+    Reads = [
+        fun() -> holt_entity_store:survey(most_patient(Group)) end,
+        fun() -> holt_store_types:read(Marked) end
+    ],
+    [{_, Survey}, {_, Marks}] = holt_parallel:map(fun(Read) -> Read() end, Reads, ?EACH_MS),
     Table = fun(Subscriber) -> unless_closed(fitness(Survey, Subscriber), Subscriber) end,
-    each(Table, Group, {failed, timeout}).
+    unless_renamed(Marks, lists:zip(Group, each(Table, Group, {failed, timeout}))).
+
+-spec has_type_mark(subscriber()) -> boolean().
+has_type_mark(#{store := Store} = Subscriber) ->
+    is_map_key(supervisor, Subscriber) andalso holt_entity_store:has(type_marks, Store).
+
+%% Only a table that can serve a type gets its mark.
+-spec unless_renamed(holt_store_types:read(), [{subscriber(), Table}]) -> [Table] when
+    Table :: holt_store_identity:table().
+unless_renamed(Marks, Tables) ->
+    Fit = [Subscriber || {Subscriber, ok} <- Tables, has_type_mark(Subscriber)],
+    Checked = holt_store_types:check(Marks, [Store || #{store := Store} <- Fit]),
+    BySubject = maps:from_list(lists:zip(subjects(Fit), Checked)),
+    [maps:get(Subject, BySubject, Table) || {#{subject := Subject}, Table} <- Tables].
 
 %% A store or a peer that hangs costs one time limit, and not one for each subject.
 -spec each(fun((subscriber()) -> Result), [subscriber()], IfFailed :: Result) -> [Result].

@@ -128,7 +128,7 @@ explains(Store, {outcome_unknown, Why}) ->
     explains(Store, Why);
 explains(Store, {store_error, {rolled_back, Reason}}) ->
     explains(Store, {store_error, Reason});
-explains(Store, {store_error, Reason}) when Reason =/= locked ->
+explains(Store, {store_error, Reason}) when Reason =/= locked, Reason =/= other_cluster ->
     case is_of_store(Reason, Store) of
         true -> {true, Reason};
         false -> false
