@@ -113,7 +113,7 @@ is_signature(Sql) ->
 
 is_probe(Sql) ->
     Parts = [<<"lease_until = now()">>, <<"pg_is_in_recovery">>, <<"lease_until < now()">>],
-    binary:match(Sql, [<<"data AS mark">> | Parts]) =/= nomatch.
+    binary:match(Sql, [<<"data AS mark">>, <<"$holt_types">> | Parts]) =/= nomatch.
 
 %% Writes an entity's row as a copy on another node would.
 take_over(Type, Id, Value, Alarm) ->
