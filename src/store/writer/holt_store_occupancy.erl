@@ -210,7 +210,7 @@ last_look(Store) ->
 
 %% Each active entity asks about once a second, so the answer is kept.
 -spec cluster(#member{}, holt_occupancy:look()) -> [actor()].
-cluster(#member{actor = Actor}, Look) when Look =:= none; length(element(2, Look)) =:= 0 ->
+cluster(#member{actor = Actor}, none) ->
     [Actor];
 cluster(#member{actor = Actor}, {_Began, [{Actor, _Until}]}) ->
     [Actor];
