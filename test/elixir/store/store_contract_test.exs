@@ -99,7 +99,7 @@ defmodule Holt.StoreContractTest do
         {:ok, token} = Holt.Singleton.token(:leased)
         close_connections(context.db)
         stop_supervised!(:singleton)
-        released = "SELECT token FROM holt_store WHERE lease_until <= now()"
+        released = "SELECT token FROM holt_store WHERE kind = '$singleton' AND lease_until <= now()"
         assert sql(context.db, released) == [[token]]
       end
 
