@@ -108,12 +108,14 @@
     use := entities | lease,
     name := atom(),
     kind := binary(),
+    is_named => boolean(),
     timeout := pos_integer(),
     bytes_max => pos_integer(),
     members => map()
 }.
 %% What the store is opened for, with the time limit of an operation in milliseconds. For entities
-%% it also has the size limit of a row and the type's membership options.
+%% it also has the size limit of a row, the type's membership options, and whether `stored_as' has
+%% named the kind.
 
 -type key() :: binary().
 %% An encoded id, of at most 2,048 bytes.

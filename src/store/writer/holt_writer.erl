@@ -171,7 +171,7 @@ perform(trial, Refusals) ->
 perform(Operation, [{Store, _} | _] = Calls) ->
     case Operation =/= read andalso holt_entity_store:trial(Store) of
         rewrite -> exit({results, holt_store_rewrite:perform(Operation, Calls)});
-        _ -> exit({results, holt_entity_store:perform(Operation, Calls)})
+        _ -> exit({results, holt_store_takeover:perform(Operation, Calls)})
     end.
 
 -spec results(ExitReason :: term()) -> [holt_entity_store:result()] | {crashed, term()}.
