@@ -112,7 +112,13 @@ pause(Name, Specs) ->
 
 -spec log_failure(atom(), holt_supervisor:child_spec(), Reason :: term()) -> ok.
 log_failure(Name, Spec, Reason) ->
-    Shown = [holt_log:instance(Name) | [holt_error:show(T, 30) || T <- [id(Spec), Reason]]],
+    Config = holt_children:config(Name),
+    Redacted =
+        case holt_child:new(Spec, #{ids => unique}) of
+            {ok, _, Child} -> holt_child_label:redact_for(Reason, Child, Config);
+            {error, _} -> Reason
+        end,
+    Shown = [holt_log:instance(Name) | [holt_error:show(T, 30) || T <- [id(Spec), Redacted]]],
     Text = "holt: supervisor ~ts: its child ~ts could not be started: ~ts",
     ?LOG_ERROR(Text, Shown, holt_log:meta(Name, #{})).
 

@@ -45,20 +45,12 @@ down(Name, Children) ->
             Count = integer_to_list(length(Children)),
             Finding#{
                 message => [
-                    ["supervisor ", Title, ": its child ", label(Name, Id)],
+                    ["supervisor ", Title, ": its child ", holt_child_label:text(Name, Id)],
                     [" keeps crashing or cannot start", Reason],
                     [["; ", Count, " children do so on this node"] || length(Children) > 1]
                 ],
                 ending => ["supervisor ", Title, ": its children are no longer down on this node"]
             }
-    end.
-
-%% A generated id means nothing to the reader, and the arguments of a start may be secret.
--spec label(Supervisor :: atom(), Id :: term()) -> unicode:chardata().
-label(Name, Id) ->
-    case {holt_children:find_config(Name), holt_child:read(Name, Id)} of
-        {{ok, #{ids := generated}}, {_, _, #{start := {Module, _, _}}}} -> holt_error:name(Module);
-        _ -> holt_error:show(Id, 10)
     end.
 
 -spec no_quorum(Supervisors :: [atom()]) -> [holt_problems:finding()].

@@ -147,14 +147,15 @@ handle_info(_Message, Data) ->
 %% The local child's exit
 
 -spec exited(Reason :: term(), #data{}) -> #data{}.
-exited(Reason, #data{config = #{id := Id}, outcome = {Restarts, _}} = Data) ->
+exited(Reason, #data{config = #{id := Id, child := Child}, outcome = {Restarts, _}} = Data) ->
     case is_final(Reason, Data) of
         true ->
             Restart = holt_syntax:hint("holt_singleton:restart/1", "Holt.Singleton.restart/1"),
+            Shown = holt_child_label:redact_for(Reason, Child, #{}),
             ?LOG_NOTICE(
                 "holt: singleton ~ts has finished with the reason ~ts, and stays down even after "
                 "a deploy; to run it again, call ~s",
-                [holt_error:show(Id, 10), holt_error:show(Reason, 30), Restart],
+                [holt_error:show(Id, 10), holt_error:show(Shown, 30), Restart],
                 holt_log:meta()
             ),
             %% The exit must not count a second time after a restart.

@@ -181,7 +181,8 @@ init(#{id := Id, name := Name} = Config) ->
 %% Returns the store's processes, and those that do not run while this node yields.
 -spec parts(config()) -> {Specs, Specs} when Specs :: [supervisor:child_spec()].
 parts(#{store := none, options := Options, outcome := Outcome} = Config) ->
-    {[], [part({holt_supervisor, start_for_singleton, [Options, Outcome]}, Config)]};
+    #{child := #{start := {_, _, Arguments}}} = Config,
+    {[], [part({holt_supervisor, start_for_singleton, [Options, Outcome, Arguments]}, Config)]};
 parts(#{store := Store, options := Options} = Config) ->
     Registry = part({holt_registry, start_link, [Options]}, Config),
     Lease = part({holt_singleton_lease, start_link, [Config]}, Config),

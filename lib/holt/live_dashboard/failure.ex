@@ -46,7 +46,7 @@ defmodule Holt.LiveDashboard.Failure do
   defp down(instance, child) do
     node = if child.node == :undefined, do: "", else: child.node
     state = :holt_overview_text.why(%{child | cause: :none})
-    child_name = show(Map.get(child, :start, child.id))
+    child_name = if child[:start], do: :holt_overview_text.label(child), else: show(child.id)
     summary = row([code(name(instance)), code(child_name), text(node), text(state)])
     columns = ["Instance", "Child", "Node", "State"]
     [table("failure", "Child that is down", columns, [summary], []), cause(child)]

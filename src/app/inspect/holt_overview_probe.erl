@@ -46,9 +46,10 @@ child({{Key, _Keeper}, {error, timeout}}) -> [{Key, busy}];
 child({_, {error, _Gone}}) -> [].
 
 -spec fact(question() | term()) -> [{Key :: tuple(), term()}].
-fact({children, Sup, _Ids}) ->
+fact({children, Sup, Ids}) ->
     try
-        [{{starting, Sup}, length(holt_keepers:starting(Sup))}]
+        Names = [{{names, Sup, Id}, holt_child_label:names(Sup, Id)} || Id <- Ids],
+        [{{starting, Sup}, length(holt_keepers:starting(Sup))} | Names]
     catch
         %% The supervisor is not running here.
         error:badarg -> []

@@ -216,8 +216,8 @@ down(#{kind := Kind, counts := Counts, title := Id} = Instance, Answers) when
         {_, leased_singleton, [Node | _]} ->
             [Singleton#{node := Node}]
     end;
-down(#{down := Down}, Answers) ->
-    [child(Child, Answers) || Child <- Down];
+down(#{down := Down, name := Sup}, Answers) ->
+    [without_arguments(child(Child, Answers), Sup) || Child <- Down];
 down(_Instance, _Answers) ->
     [].
 
@@ -235,7 +235,19 @@ child(#{member := {Name, Node}, id := Id, state := Recorded} = Child, Answers) -
             {unknown, #{Node := #{}}} -> {Recorded, none};
             {unknown, _} -> {Recorded, no_answer}
         end,
-    (maps:with([id, start], Child))#{node => Node, state => State, cause => Cause}.
+    Down = (maps:with([id, start], Child))#{node => Node, state => State, cause => Cause},
+    case fact({names, Name, Id}, Node, Answers, []) of
+        [] -> Down;
+        Names -> Down#{names => Names}
+    end.
+
+-spec without_arguments(Down, Supervisor :: atom()) -> Down when Down :: holt_cluster:down().
+without_arguments(#{cause := {reason, {name_taken, _}}} = Down, _Sup) ->
+    Down;
+without_arguments(#{cause := {reason, Reason}, id := Id} = Down, Sup) ->
+    Down#{cause := {reason, holt_child_label:redact(Reason, Sup, Id)}};
+without_arguments(Down, _Sup) ->
+    Down.
 
 %% Any part of an exit reason may quote the state, which `format_status' cannot be asked about once
 %% the process has exited.  So only the kind of error is left of it.  holt builds `name_taken'.

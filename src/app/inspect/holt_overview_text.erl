@@ -155,8 +155,10 @@ stuck(_Instance) ->
     [].
 
 -spec label(holt_cluster:down()) -> text().
-label(#{start := Start}) -> show(Start, ?LABEL_MAX);
-label(#{id := Id}) -> show(Id, ?LABEL_MAX).
+label(#{start := {Module, Function, _}} = Child) ->
+    cut(holt_child_label:text(maps:get(names, Child, []), Module, Function), ?LABEL_MAX);
+label(#{id := Id}) ->
+    show(Id, ?LABEL_MAX).
 
 -spec why(holt_cluster:down()) -> text().
 why(#{state := State, cause := Cause}) ->
@@ -191,7 +193,11 @@ reason(Reason) ->
 
 -spec show(term(), Max :: pos_integer()) -> text().
 show(Term, Max) ->
-    Line = string:replace(holt_error:show(Term, 12), "\n", " ", all),
+    cut(holt_error:show(Term, 12), Max).
+
+-spec cut(text(), Max :: pos_integer()) -> text().
+cut(Text, Max) ->
+    Line = string:replace(Text, "\n", " ", all),
     case string:length(Line) > Max of
         true -> [string:slice(Line, 0, Max - 3), "..."];
         false -> Line

@@ -1,14 +1,14 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Logs what becomes of children, and emits their telemetry events.  Crashes and starts have
-%% the form of OTP's supervisor reports, which tools know.
+%% the form of OTP's supervisor reports, which tools know, but without the start arguments.
 -module(holt_reports).
 
 -include("holt_if.hrl").
 -include_lib("kernel/include/logger.hrl").
 
 -export([child/4, starting/2, started/5, failover/3, unaware/4, cannot_run/2, quorum/2, queue/2]).
--export([blamed/2, stop_timed_out/2, log/4, new_counters/0, metrics/0, samples/1]).
+-export([not_asked/4, blamed/2, stop_timed_out/2, log/4, new_counters/0, metrics/0, samples/1]).
 
 -define(COUNTERS, #{
     [holt, child, start, stop] => {1, child_starts, <<"Child processes started on this node">>},
@@ -31,7 +31,8 @@
 
 %% @doc Reports a step in a child's life.  `Notes' are those of its keeper, and its `pid'.
 -spec child(Name :: atom(), Id :: term(), What :: term(), Notes :: map()) -> ok.
-child(Name, Id, What, Notes) ->
+child(Name, Id, Step, Notes) ->
+    What = redact(Step, Name, Id),
     case event(What, Notes) of
         {Event, Measurements, Metadata} ->
             ok = emit(Name, [holt, child | Event], Measurements, Metadata#{id => Id});
@@ -43,7 +44,7 @@ child(Name, Id, What, Notes) ->
         {otp, Error, Reason} ->
             _ =
                 (Error =/= start_error orelse holt_log:may_say(Name, starts, Reason)) andalso
-                    supervisor_report(Name, Id, Error, Reason, maps:get(pid, Notes, none));
+                    supervisor_report(Name, Id, Error, Reason, Notes);
         {debug, Text, Terms} ->
             _ = IsDebug andalso log_child(notice, Name, Id, Text, Terms);
         {Level, hangs, Text, Terms} ->
@@ -55,6 +56,14 @@ child(Name, Id, What, Notes) ->
             ok
     end,
     ok.
+
+-spec redact(What, Name :: atom(), Id :: term()) -> What when What :: term().
+redact({Step, Reason}, Name, Id) when
+    Step =:= exited; Step =:= start_error; Step =:= stops; Step =:= bad_strategy
+->
+    {Step, holt_child_label:redact(Reason, Name, Id)};
+redact(What, _Name, _Id) ->
+    What.
 
 -spec line(What :: term(), QuarantineMs :: timeout()) -> tuple() | none.
 line({exited, Reason}, _) ->
@@ -169,8 +178,9 @@ started(#{name := Name, debug := IsDebug} = Config, Id, Child, {started, Started
                 ?META([otp, sasl, holt], "PROGRESS REPORT", info_report, progress, Name)
             ),
     ok;
-started(#{name := Name}, Id, _Child, Failed, Began) ->
-    Metadata = #{id => Id, kind => error, reason => Failed},
+started(#{name := Name} = Config, Id, Child, Failed, Began) ->
+    Reason = holt_child_label:redact_for(Failed, Child, Config),
+    Metadata = #{id => Id, kind => error, reason => Reason},
     emit(Name, [holt, child, start, exception], since(#{began => Began}), Metadata).
 
 -spec failover(Name :: atom(), Id :: term(), Former :: pid()) -> ok.
@@ -200,7 +210,22 @@ unaware(Name, {Function, Module}, Tag, Verdict) ->
         "do not answer lose their state. "
         "Handle the handoff messages, set handoff_tag to the format that they use (~ts for ~ts), "
         "or set handoff to false",
-    log(warning, Name, Text, [Module, Function, Tag, Verdict, holt, {holt, begin_handoff}]).
+    Terms = [Module, Function, Tag, without_data(Verdict), holt, {holt, begin_handoff}],
+    log(warning, Name, Text, Terms).
+
+%% The stack trace of a missing clause has the state.
+-spec without_data(holt_probe:verdict()) -> holt_probe:verdict().
+without_data({crashed, Reason}) -> {crashed, holt_exit_reason:kind(Reason)};
+without_data(Verdict) -> Verdict.
+
+%% @doc Logs how many processes have left without a request for their state.
+-spec not_asked(Name :: atom(), holt_probe:kind(), Count :: pos_integer(), pos_integer()) -> ok.
+not_asked(Name, {Function, Module}, Count, Failures) ->
+    Text =
+        "~ts processes of ~ts, started by ~ts, were not asked for their state, because ~ts others "
+        "had failed on begin_handoff and none had answered. Handle that message in every state, or "
+        "set handoff to false",
+    log(warning, Name, Text, [Count, Module, Function, Failures]).
 
 %% @doc Logs, once per start function, that its children wait for code.
 -spec cannot_run(Name :: atom(), holt_readiness:function_name()) -> ok.
@@ -231,49 +256,62 @@ stop_timed_out(Name, shutdown) ->
 stop_timed_out(Name, stalled) ->
     log(warning, Name, "the stop has timed out, because no child has left for a minute", []).
 
--spec supervisor_report(atom(), term(), atom(), Reason :: term(), pid() | none) -> ok.
-supervisor_report(Name, Id, Error, Reason, Pid) ->
+-spec supervisor_report(atom(), term(), atom(), Reason :: term(), Notes :: map()) -> ok.
+supervisor_report(Name, Id, Error, Reason, Notes) ->
     Specs = [Child || {_, _, Child} <- [holt_child:read(Name, Id)]],
-    Offender = reported(holt_children:config(Name), Id, Pid, Specs),
+    Offender = reported(holt_children:config(Name), Id, maps:get(pid, Notes, none), Specs),
     Report = [
         {supervisor, {local, Name}}, {errorContext, Error}, {reason, Reason}, {offender, Offender}
     ],
-    ?LOG_ERROR(
+    %% Elixir shows no report of the first domain, as it shows none of its own supervisors.
+    {Level, Domain} =
+        case {Error, Notes} of
+            {child_terminated, #{crash_logged := true}} -> {notice, [otp, sasl, holt]};
+            _ -> {error, [holt]}
+        end,
+    ?LOG(
+        Level,
         #{label => {supervisor, Error}, report => Report},
-        ?META([holt], "SUPERVISOR REPORT", error_report, supervisor_report, Name)
+        ?META(Domain, "SUPERVISOR REPORT", error_report, supervisor_report, Name)
     ).
 
-%% A child as OTP's reports have it.  A generated id is `undefined', as in a DynamicSupervisor.
+%% A child as OTP's reports have it.  Its first name stands for a generated id.
 -spec reported(holt_children:config(), Id :: term(), pid() | none, [holt_child:child()]) ->
     [{atom(), term()}].
 reported(#{ids := Ids}, Id, Pid, Specs) ->
-    [{pid, ?IF(is_pid(Pid), Pid, undefined)}, {id, ?IF(Ids =:= generated, undefined, Id)}] ++
+    [First | _] = [Key || {_Registry, Key} <- holt_child_label:own()] ++ [undefined],
+    [{pid, ?IF(is_pid(Pid), Pid, undefined)}, {id, ?IF(Ids =:= generated, First, Id)}] ++
         lists:flatmap(fun spec_fields/1, Specs).
 
 -spec spec_fields(holt_child:child()) -> [{atom(), term()}].
 spec_fields(#{start := Start, restart := Restart, shutdown := Shutdown, type := Type}) ->
     [
-        {mfargs, Start},
+        %% OTP reports a temporary child in this way, so formatters know it.
+        {mfargs, setelement(3, Start, undefined)},
         {restart_type, Restart},
         {significant, false},
         {shutdown, Shutdown},
         {child_type, Type}
     ].
 
-%% A generated id tells the user nothing, so the start function stands for it.
 -spec log_child(logger:level(), atom(), term(), string(), [term()]) -> ok.
 log_child(Level, Name, Id, Text, Terms) ->
-    IsGenerated = map_get(ids, holt_children:config(Name)) =:= generated,
-    Starts = [Start || IsGenerated, {_, _, #{start := Start}} <- [holt_child:read(Name, Id)]],
-    log(Level, Name, "its child ~ts " ++ Text, [hd(Starts ++ [Id]) | Terms]).
+    write(Level, Name, "its child ~ts " ++ Text, [holt_child_label:text(Name, Id) | show(Terms)]).
 
 %% @doc Logs a line about a supervisor, under the name that the user has given its instance.
 -spec log(logger:level(), Name :: atom(), string(), [term()]) -> ok.
 log(Level, Name, Text, Terms) ->
+    write(Level, Name, Text, show(Terms)).
+
+-spec show([term()]) -> [unicode:chardata()].
+show(Terms) ->
+    [holt_error:show(Term, 30) || Term <- Terms].
+
+-spec write(logger:level(), Name :: atom(), string(), [unicode:chardata()]) -> ok.
+write(Level, Name, Text, Shown) ->
     Owners = [Registry || #{names := #{registry := Registry}} <- [holt_children:config(Name)]],
     Instance = holt_log:instance(hd(Owners ++ [Name])),
-    Shown = [Instance | [holt_error:show(Term, 30) || Term <- Terms]],
-    ?LOG(Level, "holt: supervisor ~ts: " ++ Text, Shown, holt_log:meta(Name, #{})).
+    ?LOG(Level, "holt: supervisor ~ts: " ++ Text, [Instance | Shown], holt_log:meta(Name, #{})).
 
 %%--------------------------------------------------------------------
 %% Metrics

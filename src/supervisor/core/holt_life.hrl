@@ -45,6 +45,8 @@
     excuse = none :: {lost_name | given_state, Until :: integer()} | none,
     %% The move that was called off while the process still owed its answer.
     unanswered = none :: #goal{} | none,
+    %% Redistribution has come while it was down, and is to come again once it runs.
+    missed_balance = false :: boolean(),
     %% The pause after the next move that finds the process busy.
     backoff_ms = ?RETRY_MS :: pos_integer()
 }).

@@ -18,6 +18,7 @@
 -import(holt_life_goal, [also/2, is_forced/1]).
 
 -export([advance/4, offer/2, close/2, rush/2, answered/3, dismiss/1, signal/2, casts_ms/1]).
+-export([has_state/1]).
 
 %% How long a move that can wait keeps callers from a process that has nothing to do, and the
 %% longest pause before it tries again.
@@ -32,6 +33,8 @@
 -define(CLAIM_MS, 200).
 %% A process that has not answered after so many times `handoff_ms' counts as hung.
 -define(HUNG, 10).
+%% The time for a deferred answer of a process whose kind has ignored the request before.
+-define(DOUBTED_MS, 250).
 %% The time between `die' and the exit signal, for a process that has carried on.
 -define(DIE_MS, 1000).
 
@@ -205,6 +208,8 @@ back_off(#life{backoff_ms = Ms} = Life) ->
 -spec ask(life(), config()) -> step().
 ask(#life{goal = #goal{released = true}} = Life, _Config) ->
     dismiss(Life);
+ask(#life{goal = #goal{process = #{ask := false, kind := _, stays := true}}} = Life, _Config) ->
+    also([{learn, skipped}], dismiss(Life));
 ask(#life{goal = #goal{process = #{ask := false}}} = Life, _Config) ->
     dismiss(Life);
 ask(#life{goal = #goal{process = #{probe := _}} = Goal} = Life, #{handoff_ms := Ms}) ->
@@ -254,6 +259,8 @@ asking(flushed, #goal{why = balance, slot = none, waiters = [], silent = true}, 
     unanswered(Life);
 asking(timeout, #goal{why = balance, slot = none, waiters = [], silent = true}, Life, _Config) ->
     {Life, [{learn, hung}]};
+asking(flushed, #goal{process = #{doubted := true}} = Goal, Life, #{handoff_ms := Ms}) ->
+    {Life#life{goal = Goal#goal{silent = false}}, [{timer, min(Ms, ?DOUBTED_MS)}]};
 asking(flushed, Goal, Life, _Config) ->
     {Life#life{goal = Goal#goal{silent = false}}, []};
 asking(timeout, #goal{why = Why, silent = IsBusy} = Goal, Life, #{handoff_ms := Ms}) ->
@@ -307,16 +314,33 @@ apply_answer(_Answer, #life{unanswered = none} = Life, _Config) ->
 apply_answer(Answer, #life{phase = claiming} = Life, _Config) ->
     dismiss(release(Answer, Life));
 apply_answer(Answer, #life{phase = Phase} = Life, _Config) when ?IS_QUIESCING(Phase) ->
-    {release(Answer, Life), []};
+    dismiss_if_sealed({release(Answer, Life), []});
 apply_answer(Answer, #life{unanswered = Earlier} = Life, Config) ->
-    %% The gate has been open since, so the requests that have passed it are waited for again.
+    %% The gate has been open since, so it is closed again.
     Goal =
         case Life of
             #life{goal = none} -> #goal{why = balance};
             #life{goal = Current} -> Current
         end,
     Resumed = Goal#goal{to = Earlier#goal.to, process = Earlier#goal.process},
-    also([{cancel, answered}], close(release(Answer, Life#life{goal = Resumed}), Config)).
+    Closing = close(release(Answer, Life#life{goal = Resumed}), Config),
+    also([{cancel, answered}], dismiss_if_sealed(Closing)).
+
+%% An OTP process that has given its state handles no more requests, so none is waited for.
+-spec dismiss_if_sealed(step()) -> step().
+dismiss_if_sealed({#life{goal = #goal{state = State, process = #{otp := true}}} = Life, Done}) when
+    is_binary(State)
+->
+    also(Done, dismiss(Life));
+dismiss_if_sealed(Step) ->
+    Step.
+
+%% @doc Returns whether the successor's state is settled, and nothing can call off the move.
+-spec has_state(life()) -> boolean().
+has_state(#life{phase = Phase, goal = #goal{state = State}}) when ?IS_ENDING(Phase) ->
+    is_binary(State);
+has_state(_Life) ->
+    false.
 
 %% A state that was supplied with the request outranks the process's own.
 -spec release(holt_lifecycle:answer(), life()) -> life().

@@ -31,7 +31,7 @@
 %% `otp': it answers system messages.  `ask': how long its answer is waited for.  `stays': it moves
 %% only if it has to.  `probe': no process of its kind has been asked, and maybe one is `awaited'.
 %% `patient': a stop waits while it works off its messages.  `conflict_exit': it gets Horde's exit
-%% before that of its keeper.
+%% before that of its keeper.  `doubted': another of its kind has ignored the request.
 -type profile() :: #{
     otp := boolean(),
     ask := non_neg_integer() | false,
@@ -39,7 +39,7 @@
     stays := boolean(),
     bytes_max := non_neg_integer(),
     kind | probe => holt_probe:kind(),
-    awaited | patient | conflict_exit => boolean()
+    awaited | patient | conflict_exit | doubted => boolean()
 }.
 
 %% In the dictionary of a keeper: the message for the process that it is starting.
@@ -54,7 +54,8 @@ barrier(Pid) ->
 
 %% @doc Asks a process for its state.  Its reply is a tuple that begins with the reference.
 -spec ask(pid(), holt_children:config()) -> reference().
-ask(Pid, #{handoff_tag := Tag}) ->
+ask(Pid, #{handoff_tag := Tag, handoff_ms := Ms}) ->
+    _ = holt_probe:is_otp(Pid) andalso holt_seal:prepare(Pid, Ms),
     Ref = make_ref(),
     Pid ! begin_handoff(Tag, Ref),
     Ref.

@@ -33,6 +33,8 @@
 -type reports() :: #{
     %% The names that it holds, or held until their processes exited.
     names := [{holt_child:name_hash(), pid()}],
+    %% The names that it has asked for, the latest first.
+    wanted := [{Registry :: atom(), Key :: term()}],
     %% The names that were taken, the latest first.
     refusals := [refusal()],
     %% The holders that it was given for the names of children that are down.
@@ -238,7 +240,7 @@ defer_conflicts(Registry) ->
 %% last call.
 -spec take_reports() -> reports().
 take_reports() ->
-    #{names := Names, refusals := Refusals} = Reports = take_reports([], [], []),
+    #{names := Names, refusals := Refusals} = Reports = take_reports([], [], [], []),
     case erase(?FOUND) of
         {Registry, Key, Holder} = Found when is_pid(Holder) ->
             %% A start function may look up the process that it has just started.
@@ -250,20 +252,22 @@ take_reports() ->
             Reports
     end.
 
--spec take_reports([{holt_child:name_hash(), pid()}], [refusal()], [pid()]) -> reports().
-take_reports(Names, Refusals, Reserved) ->
+-spec take_reports([{holt_child:name_hash(), pid()}], [{atom(), term()}], [refusal()], [pid()]) ->
+    reports().
+take_reports(Names, Wanted, Refusals, Reserved) ->
     receive
         {name_wanted, Registry, Key, Pid} ->
-            take_reports(held(Registry, Key, Pid) ++ Names, Refusals, Reserved);
+            Held = held(Registry, Key, Pid),
+            take_reports(Held ++ Names, [{Registry, Key} | Wanted], Refusals, Reserved);
         {name_refused, {Registry, Key, _} = Refusal} ->
             Refused = holt_child:name_hash(Registry, Key),
             Others = [Name || {Hash, _} = Name <- Names, Hash =/= Refused],
-            take_reports(Others, [Refusal | Refusals], Reserved);
+            take_reports(Others, Wanted, [Refusal | Refusals], Reserved);
         {name_reserved, Holder} ->
-            take_reports(Names, Refusals, [Holder | Reserved])
+            take_reports(Names, Wanted, Refusals, [Holder | Reserved])
     after 0 ->
         Kept = lists:sublist(lists:ukeysort(1, Names), ?RESERVED_MAX),
-        #{names => Kept, refusals => Refusals, reserved => Reserved}
+        #{names => Kept, wanted => Wanted, refusals => Refusals, reserved => Reserved}
     end.
 
 %% A process may crash or be outranked right after its `init', before the keeper looks at its names.

@@ -5,6 +5,9 @@
 %% Agents, tasks, supervisors and event managers cannot know these messages, and get none.  Of any
 %% other kind of process, meaning a start function and a callback module, one is asked first.  The
 %% others wait for the verdict, so that at most one crashes on a message that it does not know.
+%%
+%% After a failure the others stay where they are.  Those that have to leave are asked all the same,
+%% until {@link holt_retrial} gives their kind up.
 -module(holt_probe).
 
 -export([profile/4, hands_over/3, is_otp/1, is_idle/1, activity/1, flush/1]).
@@ -16,9 +19,12 @@
 
 %% So many processes of a kind may hang on the request before no other is asked without need.
 -define(HUNG_MAX, 3).
+%% The time for the answer of a plain process whose kind has ignored the request before.  Its
+%% callers wait meanwhile, and nothing shows whether it is at work.
+-define(DOUBTED_MS, 1000).
 
 -type kind() :: {holt_readiness:function_name() | none, module()}.
--type verdict() :: aware | busy | hung | silent | {crashed, Reason :: term()}.
+-type verdict() :: aware | busy | hung | silent | skipped | {crashed, Reason :: term()}.
 %% What is known of a kind.
 -type fact() :: none | {probing, Keeper :: pid()} | aware | crashes | silent | unaware.
 -type profile() :: holt_handoff:profile().
@@ -56,8 +62,9 @@ profile(Name, Pid, Spec, Why) ->
 -spec hands_over(Name :: atom(), pid(), [holt_child:child()]) -> boolean().
 hands_over(Name, Pid, Spec) ->
     case profile(Name, Pid, Spec, stop) of
+        #{stays := true} -> false;
         #{probe := _} -> map_get(names, holt_children:config(Name)) =:= none;
-        #{ask := Ms, stays := Stays} -> Ms =/= false andalso not Stays
+        #{ask := Ms} -> Ms =/= false
     end.
 
 %% @doc Returns whether a process answers system messages.
@@ -118,14 +125,28 @@ function_name([], _Config) -> none.
 with_fact(Config, Kind, IsForced, Asked) ->
     IsUrgent = IsForced andalso holt_keepers:fact(Config, {slow, Kind}) =:= true,
     case fact(Config, Kind) of
-        aware -> Asked;
-        crashes -> Asked#{stays := true};
-        silent -> Asked#{stays := true, ask := 0};
-        unaware -> maps:remove(kind, Asked#{stays := true, ask := false, die := false});
-        _Open when IsUrgent -> Asked;
-        none -> Asked#{probe => Kind};
-        {probing, Keeper} -> Asked#{probe => Kind, awaited => is_process_alive(Keeper)}
+        aware ->
+            Asked;
+        crashes ->
+            Asked#{stays := true};
+        Fault when Fault =:= silent; Fault =:= unaware ->
+            IsTried = IsForced andalso not holt_retrial:is_given_up(Config, Kind),
+            after_fault(Fault, IsTried, Kind, Asked#{stays := true});
+        _Open when IsUrgent ->
+            Asked;
+        none ->
+            Asked#{probe => Kind};
+        {probing, Keeper} ->
+            Asked#{probe => Kind, awaited => is_process_alive(Keeper)}
     end.
+
+%% A request that is ignored does no harm, so only the processes that may crash need a trial.
+-spec after_fault(silent | unaware, IsTried :: boolean(), kind(), profile()) -> profile().
+after_fault(silent, true, _Kind, #{otp := true} = Asked) -> Asked#{doubted => true};
+after_fault(silent, true, _Kind, #{ask := Ms} = Asked) -> Asked#{ask := min(Ms, ?DOUBTED_MS)};
+after_fault(silent, false, _Kind, Asked) -> Asked#{ask := 0};
+after_fault(unaware, true, Kind, Asked) -> Asked#{probe => Kind, die := false};
+after_fault(unaware, false, _Kind, Asked) -> Asked#{ask := false, die := false}.
 
 %% Returns the callback module, whether the process handles system messages, and whether it may know
 %% the handoff messages.  An Agent and a Task have the user's function as their initial call.
@@ -164,12 +185,17 @@ is_in_gen_server(Pid) ->
 %% has just ended it.  The scheduler then sends `handoff_verdict'.
 -spec claim(Name :: atom(), profile(), IsForced :: boolean()) -> {first | ok, profile()} | taken.
 claim(Name, #{probe := Kind} = Profile, IsForced) ->
-    Config = holt_children:config(Name),
-    Asked = maps:without([probe, awaited], Profile),
+    #{handoff_tag := Tag} = Config = holt_children:config(Name),
+    Asked = maps:without([probe, awaited], Profile#{die := ?USES_CALLS(Tag)}),
     Before = fact(Config, Kind),
     case with_fact(Config, Kind, IsForced, Asked) of
         #{awaited := true} ->
             taken;
+        #{probe := _} when Before =:= unaware ->
+            case holt_retrial:take(Config, Kind) of
+                true -> {first, Asked};
+                false -> taken
+            end;
         #{probe := _} ->
             case is_free(Before) andalso swap(Config, Kind, Before, {probing, self()}) of
                 true -> {first, Asked};
@@ -187,7 +213,10 @@ is_free(Fact) -> Fact =:= none.
 -spec release(Name :: atom(), kind()) -> ok.
 release(Name, Kind) ->
     _ = update(Name, Kind, {probing, self()}, none),
-    ok.
+    case holt_retrial:release(holt_children:config(Name), Kind) of
+        true -> holt_children:notify(Name, handoff_verdict);
+        false -> ok
+    end.
 
 %% @doc Remembers how a process has taken the request.  One answer outweighs any failure.
 %%
@@ -210,6 +239,8 @@ learn(Name, Kind, hung) ->
         false ->
             ok
     end;
+learn(Name, Kind, skipped) ->
+    holt_retrial:skip(holt_children:config(Name), Kind);
 learn(Name, Kind, Verdict) ->
     #{handoff_tag := Tag} = Config = holt_children:config(Name),
     case {fact(Config, Kind), Verdict} of
@@ -219,13 +250,21 @@ learn(Name, Kind, Verdict) ->
             _ = update(Name, Kind, Before, aware),
             ok;
         {Open, _} when Open =:= none; is_tuple(Open) ->
+            ok = count_failure(Config, Kind),
             %% Of several keepers with a verdict, the one that records it logs it.
             case update(Name, Kind, Open, fault(Verdict)) of
                 true -> holt_reports:unaware(Name, Kind, Tag, Verdict);
                 false -> ok
             end;
         {_Fault, _} ->
-            ok
+            count_failure(Config, Kind)
+    end.
+
+-spec count_failure(holt_children:config(), kind()) -> ok.
+count_failure(#{name := Name} = Config, Kind) ->
+    case holt_retrial:fail(Config, Kind) of
+        true -> holt_children:notify(Name, handoff_verdict);
+        false -> ok
     end.
 
 %% A process may also crash for a reason of its own, and then the others are still asked in a stop.

@@ -70,6 +70,8 @@
     doubts_ignore => true,
     %% The process is a duplicate, and stops even if the winner is lost in the meantime.
     dismissed => true,
+    %% Whether the last process has logged its own crash.
+    crash_logged => boolean(),
     %% holt_crashes lists the child as down.
     crash => {down, Reason :: term()},
     %% The monotonic time at which the start function last returned an error.
@@ -209,7 +211,8 @@ receive_message({'EXIT', Pid, Reason}, Pid, #data{name = Name, id = Id} = Data) 
     ok = holt_children:notify_observer(Name, {exited, Reason}),
     ok = holt_causal:release_names(Pid),
     Exit = holt_exit_cause:describe(Name, Pid, Reason),
-    step({exited, Reason, Exit}, forget_gate(take_lost_names(Pid, Data)));
+    Noted = note(crash_logged, holt_crash_filter:take(Pid), Data),
+    step({exited, Reason, Exit}, forget_gate(take_lost_names(Pid, Noted)));
 receive_message({'EXIT', _, _}, _Pid, #data{name = Name, id = Id, notes = Notes} = Data) ->
     %% If that was the scheduler, the root starts another one, or ends too.  The root is read first:
     %% if it is already the next one, its table does not have this keeper.
@@ -370,6 +373,12 @@ answer(whereis, Pid, _Data) ->
     {ok, Pid};
 answer({groups, Change}, Pid, Data) ->
     holt_keeper_record:change_groups(Change, Pid, Data);
+answer(handoff_standing, _Pid, #data{life = Life, notes = Notes}) ->
+    case {holt_life_move:has_state(Life), Notes} of
+        {true, _} -> handed_over;
+        {false, #{ask := _}} -> asked;
+        {false, #{}} -> free
+    end;
 answer(info, _Pid, #data{life = Life}) ->
     (holt_lifecycle:info(Life))#{replaceable => true};
 answer(which_children, none, #data{id = Id}) ->

@@ -270,7 +270,7 @@ restarted(Started, #{restart := Restart} = Child, #data{name = Name, id = Id} = 
     ok = holt_trials:recovered(Name, Id, Child, Move),
     Running = holt_keeper_record:with_backup(Restart, Data#data{
         move = maps:with([versions], Move),
-        notes = maps:without([doubts_ignore, lost, twin, ask, asked], Notes)
+        notes = maps:without([doubts_ignore, lost, twin, ask, asked, crash_logged], Notes)
     }),
     case Move of
         #{state := _} -> {[{given_state, holt_deadline:now_ms()}, {started, Started, Ms}], Running};
@@ -324,7 +324,9 @@ run(Name, Id, Child, Move, From) ->
             NotStarted ->
                 NotStarted
         end,
+    Label = label(Reports, Config),
     ok = holt_lineage:end_start(outcome(Result, Names)),
+    ok = holt_child_label:remember(Label),
     case Result of
         {started, _, _} ->
             ok = holt_reports:started(Config, Id, Child, Result, Span),
@@ -338,6 +340,17 @@ run(Name, Id, Child, Move, From) ->
             ok = holt_reports:started(Config, Id, Child, reason(Refused), Span),
             {failed, Refused, blame(Refused, Later ++ Taken ++ still_lost(From))}
     end.
+
+%% A start may fail before it asks for a name.  A key that many processes share names no child.
+-spec label(holt_lineage:reports(), holt_children:config()) -> [holt_child_label:name()].
+label(#{wanted := Wanted}, #{ids := generated}) ->
+    IsUnique = fun({Registry, Key}) -> not is_tuple(holt_nif:whereis(Registry, Key)) end,
+    case lists:filter(IsUnique, lists:uniq(lists:reverse(Wanted))) of
+        [] -> holt_child_label:own();
+        Names -> Names
+    end;
+label(_Reports, #{ids := unique}) ->
+    [].
 
 -spec outcome(Result :: term(), [{holt_child:name_hash(), pid()}]) -> {started, [pid()]} | failed.
 outcome({started, Started, _Seq}, Names) ->

@@ -32,6 +32,7 @@
     spec_bytes_max := pos_integer(),
     %% Set for a singleton: no caller waits for the static children or learns of a failed start.
     in_background := boolean(),
+    singleton_arguments => [term()],
     observer => atom(),
     %% Set if the supervisor is part of a holt_names instance.
     names := none | holt_named:settings(),
@@ -77,7 +78,7 @@ table() ->
         {handoff_tag, holt, fun is_atom/1, "holt, swarm, distable or a module"},
         {handoff_ms, 5000, {integer, 1, ?MS_MAX}, "milliseconds from 1 on"},
         {handoff_bytes_max, 67108864, {integer, 1, ?STATE_BYTES_LIMIT}},
-        {unlisted_children, keep, {one_of, [keep, stop]}},
+        {unlisted_children, stop, {one_of, [keep, stop]}},
         {replace_failing, false, boolean},
         {debug, application:get_env(holt, debug, false) =:= true, boolean},
         {spec_bytes_max, 1048576, {integer, 1, ?SPEC_BYTES_LIMIT}},

@@ -52,7 +52,7 @@ defmodule Holt.DashboardTest do
 
     page =
       await(a, "down", [
-        "Lab.Dynamic | {Lab.Vault, :start_link, :hidden} | #{b} | quarantined: :leaked",
+        "Lab.Dynamic | Lab.Vault.start_link | #{b} | quarantined: :leaked",
         ~s(Lab.Unique | 1 | #{b} | quarantined: {:no_database, "<b>"}),
         ":report | :report |  | finished: {:shutdown, :done}"
       ])

@@ -85,7 +85,7 @@ defmodule Holt.OverviewTest do
     spec = Operator.spec(nil, key: 7)
     {:ok, pid} = Test.call(a, :holt_supervisor, :start_child, [Lab.Unique, spec])
     crash(pid, :boom)
-    await_lines(a, ["{Lab.Operator, :start_link, [[key: 7]]} | #{a} | quarantined: :boom"])
+    await_lines(a, ["Lab.Operator.start_link | #{a} | quarantined: :boom"])
   end
 
   test "a start function that hangs does not hold it up" do
