@@ -45,7 +45,6 @@
     | member_events
     | refusals
     | messages
-    | addresses
     | callbacks
     | values
     | stalls

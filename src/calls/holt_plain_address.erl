@@ -1,44 +1,38 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Warns when {@link holt} gets a request for an address of `gen_server'.
+%% @doc Routes the requests that {@link holt} gets for an atom, `{Name, Node}' or `{global, Name}'.
 %%
-%% Any term is a name in the default instance, so such a request goes to an unknown name.  It cannot
-%% go to the plain function instead: a released program may count on its being dropped.
+%% Any term is a name in the default instance, and such a name comes first.  An address that no
+%% process can have by OTP's rules stays a name too, so a new node still waits to learn of it.
 -module(holt_plain_address).
 
--include_lib("kernel/include/logger.hrl").
+-export([route/2]).
 
--export([check/3]).
+-export_type([address/0]).
 
--type function_name() :: call | cast | send.
+-type address() :: atom() | {atom(), node()} | {global, term()}.
 
-%% @doc Logs the warning if an address is not a name of the instance, and may be that of a process.
--spec check(Instance :: atom(), Address :: term(), function_name()) -> ok.
-check(Instance, Address, Function) ->
-    IsMistake = is_in_use(Address) andalso not holt_via:is_name(Instance, Address),
-    case IsMistake andalso holt_log:may_say(Instance, addresses) of
-        true ->
-            ?LOG_WARNING(
-                "holt: no process has the holt name ~ts, so a request to it fails or is dropped; "
-                "to reach the process that OTP knows by that address, use ~s",
-                [holt_error:show(Address, 10), plain(Function)],
-                holt_log:meta()
-            );
-        false ->
-            ok
+-spec route(Instance :: atom(), Address :: term()) -> {plain, address()} | name.
+route(Instance, Address) ->
+    case may_be_in_use(Address) andalso not is_name(Instance, Address) of
+        true -> {plain, Address};
+        false -> name
     end.
 
--spec is_in_use(Address :: term()) -> boolean().
-is_in_use(Name) when is_atom(Name) ->
+-spec may_be_in_use(Address :: term()) -> boolean().
+may_be_in_use(Name) when is_atom(Name) ->
     whereis(Name) =/= undefined;
-is_in_use({global, Name}) ->
+may_be_in_use({global, Name}) ->
     is_pid(global:whereis_name(Name));
-is_in_use({Name, Node}) when is_atom(Name), is_atom(Node) ->
-    lists:member(Node, nodes([this, connected]));
-is_in_use(_OtherTerm) ->
+may_be_in_use({Name, Node}) when is_atom(Name), is_atom(Node) ->
+    %% The plain function connects to the node if need be.
+    lists:member($@, atom_to_list(Node));
+may_be_in_use(_OtherTerm) ->
     false.
 
--spec plain(function_name()) -> string().
-plain(call) -> holt_syntax:hint("gen_server:call/3", "GenServer.call/3");
-plain(cast) -> holt_syntax:hint("gen_server:cast/2", "GenServer.cast/2");
-plain(send) -> holt_syntax:hint("erlang:send/2 or global:send/2", "send/2 or :global.send/2").
+%% The name of a process below a child is kept for it too, while the child moves or restarts.
+-spec is_name(Instance :: atom(), Address :: term()) -> boolean().
+is_name(Instance, Address) ->
+    Sup = holt_parts:supervisor(Instance),
+    holt_via:is_name(Instance, Address) orelse
+        (holt_name_owner:has_children(Sup) andalso holt_lookup:is_claimed(Sup, Instance, Address)).

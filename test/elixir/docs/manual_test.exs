@@ -27,7 +27,6 @@ defmodule Holt.ManualTest do
     "ignored an unexpected message",
     # Names and children
     "has not returned from its start function",
-    "no process has the holt name",
     "the conflict function",
     "the distribution module failed",
     "the quorum callback of",

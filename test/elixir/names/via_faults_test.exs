@@ -309,35 +309,6 @@ defmodule Holt.ViaFaultsTest do
       assert Test.call(b, Lab, :attempt, [Holt, :call, [pid, :x]]) == {:exit, :noproc}
       assert Test.call(b, ByVia, :message, [Holt, :call, [:name, :x]]) =~ "GenServer.call/3"
     end
-
-    @tag :extended
-    test "those of OTP are unknown names, with a warning", %{a: a, b: b, book: book} = context do
-      :ok = Test.call(b, Application, :stop, [:holt_test_app])
-      :ok = Test.call(b, Application, :stop, [:holt])
-      :ok = Test.call(b, Application, :put_env, [:holt, :default, true])
-      :ok = Test.call(b, Application, :start, [:holt])
-      Lab.record_logs(b, book)
-      :ok = Test.call(b, :logger, :set_primary_config, [:level, :warning])
-      sink = &[key: :room, ledger: context.ledger, name: &1]
-
-      for name <- [:local, {:global, :everywhere}] do
-        Test.call(b, ByVia, :unlinked, [Lab.Sink, :start_link, [sink.(name)]])
-        assert Test.call(b, Lab, :attempt, [Holt, :call, [name, :x]]) == {:exit, :noproc}
-      end
-
-      for name <- [{:far, a}, :unused, {:global, :unused}, {:far, :unconnected@host}],
-          do: :ok = Test.call(b, Holt, :cast, [name, {:add, 0}])
-
-      # A holt name comes first, and is no mistake.
-      for name <- [:local, book] do
-        {:ok, _} = Test.call(b, Holt, :register, [name, {Lab.Sink, :start_link, [sink.(nil)]}, []])
-        assert Test.call(b, Holt, :call, [name, {:add, name}]) == :ok
-      end
-
-      assert handled(context) == [:local, book]
-      assert Lab.logs(book, ~r/no process has the holt name .* GenServer.call\/3/) == [b, b]
-      assert Lab.logs(book, ~r/no process has the holt name .* GenServer.cast\/2/) == [b]
-    end
   end
 
   defp start(node, context, options) do
