@@ -131,11 +131,7 @@ registered() ->
 %% @see holt_names:send/3
 -spec send(name() | via(), Message :: term()) -> ok.
 send(Name, Message) ->
-    send(Name, Message, send).
-
--spec send(name() | via(), Message :: term(), cast | send) -> ok.
-send(Name, Message, Function) ->
-    case route(Name, Function) of
+    case route(Name) of
         name -> holt_names:send(?INSTANCE, Name, Message);
         Route -> holt_via:send(Route, Message)
     end.
@@ -144,13 +140,13 @@ send(Name, Message, Function) ->
 %% @see holt_names:cast/3
 -spec cast(name() | via(), Request :: term()) -> ok.
 cast(Name, Request) ->
-    send(Name, {'$gen_cast', Request}, cast).
+    send(Name, {'$gen_cast', Request}).
 
 %% @doc Calls a process as {@link call/3} does, with a timeout of five seconds.
 %% @see holt_names:call/3
 -spec call(name() | via(), Request :: term()) -> term().
 call(Name, Request) ->
-    case route(Name, call) of
+    case route(Name) of
         name -> holt_names:call(?INSTANCE, Name, Request);
         Route -> ?RESULT(holt_via:call(Route, Request, ?CALL_MS), [Name, Request])
     end.
@@ -162,12 +158,9 @@ call(Name, Request) ->
 %% the process exits without replying, or if its node is lost.
 %%
 %% A via tuple may be that of a unique {@link holt_registry}, of {@link holt_names}, of
-%% {@link holt_singleton} or of this module. Any other goes to `gen_server:call/3', and so does a
-%% pid: such a request does not follow a move. A process that has the whole tuple, or the pid, as
-%% its name in the default instance comes first.
-%%
-%% An atom, `{Name, Node}' and `{global, Name}' are names in the default instance like any other
-%% term. They do not reach a process that OTP knows by that address, and holt warns about that.
+%% {@link holt_singleton} or of this module. Any other goes to `gen_server:call/3', and so do a
+%% pid, a registered atom, `{Name, Node}' and `{global, Name}': such a request does not follow a
+%% move. A process that has the whole address as its name in the default instance comes first.
 %%
 %% ```
 %%   1> {ok, _} = holt_registry:start_link(#{name => doc_rooms}).
@@ -177,19 +170,18 @@ call(Name, Request) ->
 %% @see holt_names:call/4
 -spec call(name() | via(), Request :: term(), timeout()) -> term().
 call(Name, Request, Timeout) ->
-    case route(Name, call) of
+    case route(Name) of
         name -> holt_names:call(?INSTANCE, Name, Request, Timeout);
         Route -> ?RESULT(holt_via:call(Route, Request, Timeout), [Name, Request, Timeout])
     end.
 
--spec route(name() | via(), call | cast | send) -> holt_via:route() | name.
-route({via, _, _} = Via, _Function) ->
+-spec route(name() | via()) -> holt_via:route() | name.
+route({via, _, _} = Via) ->
     holt_via:route(?INSTANCE, Via);
-route(Pid, _Function) when is_pid(Pid) ->
+route(Pid) when is_pid(Pid) ->
     holt_via:route(?INSTANCE, Pid);
-route(Name, Function) ->
-    ok = holt_plain_address:check(?INSTANCE, Name, Function),
-    name.
+route(Name) ->
+    holt_plain_address:route(?INSTANCE, Name).
 
 %% @private
 -spec holt_route(name()) -> holt_via:route().

@@ -296,9 +296,9 @@ admitted(#goal{why = Why} = Goal, #life{phase = Phase, status = Status} = Life, 
         {_, running, _, _} when Why =:= start; Why =:= rescue ->
             {Life, holt_life_goal:done(Goal, ok)};
         {balance, down, quarantined, #{quarantine_ms := Ms}} when Ms =/= infinity ->
-            holt_life_goal:place(Goal#goal{why = rescue}, Life);
+            holt_life_goal:place(Goal#goal{why = rescue}, Life#life{missed_balance = true});
         {balance, down, _, _} when Status =/= waiting ->
-            {Life, holt_life_goal:done(Goal, ok)};
+            {Life#life{missed_balance = true}, holt_life_goal:done(Goal, ok)};
         _ ->
             holt_life_goal:place(Goal, Life)
     end.
@@ -377,8 +377,9 @@ advance(placing, {placed, Place, Profile}, #life{goal = Goal} = Life, Config) ->
 advance(preparing, prepared, Life, _Config) ->
     {Life#life{phase = starting}, [start]};
 advance(starting, {started, Started, Ms}, Life, _Config) ->
-    Running = Life#life{pid = element(2, Started), reason = none},
-    holt_life_goal:settle({started, Ms}, Started, Running);
+    Running = Life#life{pid = element(2, Started), reason = none, missed_balance = false},
+    {Next, Actions} = holt_life_goal:settle({started, Ms}, Started, Running),
+    {Next, Actions ++ [{enqueue, move, balance, 0} || Life#life.missed_balance]};
 advance(starting, {replaced, Restart, Shutdown}, Life, _Config) ->
     {Life#life{restart = Restart, shutdown = Shutdown, restarts = holt_restarts:new()}, []};
 advance(starting, {rejected, _} = Rejected, Life, _Config) ->
