@@ -199,6 +199,9 @@ set_neighbours(Map, Neighbours) ->
 %% have replaced that child, it exits with `{shutdown, process_redistribution}' as a duplicate. The
 %% same holds for {@link delete/2} and {@link await_replication/2}.
 %%
+%% Once a copy of a process has lost to another, its puts and deletes of keys that it has read have
+%% no effect. Until the map has met a peer, a put after a miss loses to the cluster's value.
+%%
 %% ```
 %%   1> {ok, _} = holt_crdt:start_link(#{name => doc_put}).
 %%   2> holt_crdt:put(doc_put, hello, world).
@@ -206,12 +209,14 @@ set_neighbours(Map, Neighbours) ->
 %% '''
 -spec put(map_name(), key(), value()) -> ok.
 put(Map, Key, Value) ->
-    case write(name(Map), Key, holt_value:encode(Value)) of
+    case holt_map_access:put(name(Map), Key, holt_value:encode(Value)) of
         ok -> ok;
         {_, Cause} -> ?BADARG(Cause, [Map, Key, Value])
     end.
 
 %% @doc Returns `{ok, Value}' for `Key' in the local replica, or `error' if there is none.
+%%
+%% In the map's first 5 s, a read that would miss waits for the entries of the connected nodes.
 %%
 %% ```
 %%   1> {ok, _} = holt_crdt:start_link(#{name => doc_fetch}).
@@ -223,7 +228,7 @@ put(Map, Key, Value) ->
 %% '''
 -spec get(map_name(), key()) -> {ok, value()} | error.
 get(Map, Key) ->
-    ?ANSWER(entry(name(Map), Key), [Map, Key]).
+    ?ANSWER(holt_map_access:get(name(Map), Key), [Map, Key]).
 
 %% @doc Returns the value under `Key' in the local replica, or `Default'.
 %%
@@ -234,7 +239,7 @@ get(Map, Key) ->
 %% '''
 -spec get(map_name(), key(), Default) -> value() | Default when Default :: term().
 get(Map, Key, Default) ->
-    case entry(name(Map), Key) of
+    case holt_map_access:get(name(Map), Key) of
         {ok, Value} -> Value;
         error -> Default;
         {invalid, Cause} -> ?BADARG(Cause, [Map, Key, Default])
@@ -251,13 +256,7 @@ get(Map, Key, Default) ->
 %% '''
 -spec delete(map_name(), key()) -> ok.
 delete(Map, Key) ->
-    Name = name(Map),
-    ok = holt_waking:guard_write(),
-    case holt_nif:delete(Name, Key) of
-        {invalid, Cause} -> ?BADARG(Cause, [Map, Key]);
-        ok -> holt_map_reads:renew(Name, Key);
-        none -> ok
-    end.
+    ?ANSWER(holt_map_access:delete(name(Map), Key), [Map, Key]).
 
 %% @doc Waits until another member has all writes that this node has made so far.
 %%
@@ -457,38 +456,12 @@ name(Pid) when is_pid(Pid), node(Pid) =:= node() ->
 name(Map) ->
     Map.
 
--spec write(term(), key(), Value :: binary()) -> ok | {error, term()} | holt_nif:invalid().
-write(Name, Key, Value) ->
-    case holt_nif:put_if_awake(Name, Key, Value) of
-        paused ->
-            ok = holt_waking:guard_write(),
-            holt_nif:put(Name, Key, Value);
-        Result ->
-            Result
-    end.
-
 %% Returns the name of a map that the calling process is about to read as a whole.
 -spec read_all(term()) -> term().
 read_all(Map) ->
     Name = name(Map),
-    ok = holt_map_reads:note_all(Name),
+    ok = holt_map_access:before_scan(Name),
     Name.
-
-%% Nothing but a map: the name may be that of a registry.
-%% A child whose start began before the map's must not take its saved state for missing.
--spec entry(term(), key()) -> {ok, value()} | error | holt_nif:invalid().
-entry(Name, Key) ->
-    ok = holt_map_reads:note_key(Name, Key),
-    Found = holt_read:entry(Name, Key),
-    IsEarly = Found =:= error andalso holt_causal:is_incomplete(Name),
-    case IsEarly andalso holt_lineage:child_of(self()) of
-        #{role := starting} ->
-            ok = holt_causal:await_restored(),
-            ok = holt_map_reads:renew(Name, Key),
-            holt_read:entry(Name, Key);
-        _ ->
-            Found
-    end.
 
 -spec do_stop(term(), term(), timeout()) -> ok | holt_nif:invalid().
 do_stop(Name, Reason, Timeout) ->

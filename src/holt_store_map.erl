@@ -21,6 +21,8 @@
 
 -behaviour(holt_store).
 
+-include("holt_badarg.hrl").
+
 -export([init/2, child_specs/1, acquire/3, save/5, renew/4, delete/3, due/4, release/1]).
 -export([list/3, peek/2, rows/3, peek_keys/3, classify/2, holt_features/1, start_link/1]).
 
@@ -151,7 +153,7 @@ await(IsSynchronized, #{timeout := Ms}) ->
 read(#{name := Name}, Key) ->
     %% After a pause, a peer that has closed its connection gets time to bring a successor's saves.
     _ = [timer:sleep(Ms) || Ms <- [holt_heartbeat:waking_ms()], Ms > 0],
-    case holt_crdt:get(Name, Key) of
+    case ?ANSWER(holt_map_access:get_stored(Name, Key), [Name, Key]) of
         {ok, {Token, _Due, Data}} -> {ok, Token, Data};
         {ok, Other} -> {error, {bad_entry, Other}};
         error -> {ok, 0, none}
@@ -217,7 +219,7 @@ compare_token(Handle, Key, Token) ->
 delete(#{name := Name} = Handle, Key, Token) ->
     Delete = fun() ->
         case holt_store_map_tombstones:add(Name, Key, Token) of
-            ok -> holt_crdt:delete(Name, Key);
+            ok -> ?ANSWER(holt_map_access:delete_stored(Name, Key), [Name, Key]);
             Error -> Error
         end
     end,

@@ -74,10 +74,11 @@ struct nif_instance {
   ErlNifMutex *writers;    /* First come, first served; cheap to wait for. */
   ErlNifRWLock *lock;
   struct holt_mem mem;
-  struct holt_tuning tuning; /* Set once, as are the next seven. */
+  struct holt_tuning tuning; /* Set once, as are the next eight. */
   uint64_t orphan_ms;        /* For whoever watches the root. */
   uint64_t options_hash;     /* Of the options that stay in Erlang. */
   uint64_t policy;           /* HOLT_POLICY_ */
+  struct holt_time opened;
   enum nif_kind kind;
   bool duplicate;    /* Keys are. */
   bool group;        /* And a process has a key once. */

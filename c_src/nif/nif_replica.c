@@ -10,6 +10,7 @@
 #include "nif_children.h"
 #include "nif_info.h"
 #include "nif_instance.h"
+#include "nif_map.h"
 #include "nif_term.h"
 
 /* Rows applied under one hold of the lock: what a reader may wait for. */
@@ -600,6 +601,7 @@ nif_poll(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
     if (term_of_effect(env, instance, &effect, &term)) {
       effects = enif_make_list_cell(env, term, effects);
     }
+    effects = nif_add_lost_guesses(env, instance, effects);
     sent = effect.type == HOLT_EFFECT_HELLO || effect.type == HOLT_EFFECT_SEND;
     if (count == 0 || effect.type == HOLT_EFFECT_NONE) {
       nif_quorum_look(instance);

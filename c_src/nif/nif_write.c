@@ -124,7 +124,8 @@ claim_run(struct nif_call *call, struct claim *claim, struct holt_view *holder)
   if (rv != 0) {
     return rv;
   }
-  if ((claim->flags & HOLT_REGISTER_REPLACES) != 0) {
+  /* These claims are not refused for a holder, which would reveal its end. */
+  if (claim->flags != 0 && !instance->duplicate) {
     while (holder_buried(call, holder)) {
     }
   }

@@ -134,6 +134,9 @@ defmodule Holt.Crdt do
   replaced that child, it exits with `{:shutdown, :process_redistribution}` as a duplicate. The same
   holds for `delete/2` and `await_replication/2`.
 
+  Once a copy of a process has lost to another, its puts and deletes of keys that it has read have
+  no effect. Until the map has met a peer, a put after a miss loses to the cluster's value.
+
   ## Examples
 
       iex> {:ok, _} = Holt.Crdt.start_link(name: Doc.Put)
@@ -147,6 +150,8 @@ defmodule Holt.Crdt do
 
   @doc """
   Returns the value under `key` in the local replica, or `default`.
+
+  In the map's first 5 s, a read that would miss waits for the entries of the connected nodes.
 
   ## Examples
 

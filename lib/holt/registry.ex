@@ -465,7 +465,7 @@ defmodule Holt.Registry do
   def lookup({:via, _module, name}) when tuple_size(name) in 2..3 do
     if :holt_compat.is_horde(elem(name, 0)),
       do: lookup(elem(name, 0), elem(name, 1)),
-      else: whereis_name(name)
+      else: :holt_registry.lookup_name(name)
   end
 
   def lookup({:via, _module, invalid}), do: whereis_name(invalid)

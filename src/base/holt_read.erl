@@ -16,6 +16,7 @@
 
 -export([lookup/2, encoded/2, pids/3, some/4, one/3, values/3, fold/4, list/2]).
 -export([match/4, count_match/4, matching/3, select/2, count_select/2]).
+-export([living_holder/2, has_exited/1]).
 %% Of a map
 -export([entry/2, pairs/1, fold_pairs/3]).
 
@@ -140,6 +141,28 @@ select(Name, Spec) ->
 -spec count_select(atom(), term()) -> non_neg_integer() | invalid().
 count_select(Name, Spec) ->
     run(Name, Spec, fun(Results, Acc) -> Acc + length([true || true <- Results]) end, 0).
+
+%%--------------------------------------------------------------------
+%% For callers that may have killed a name's holder
+
+%% @doc Returns the holder of a unique name, once it has taken the caller's exit signals.
+-spec living_holder(atom(), Key :: term()) -> pid() | undefined | invalid().
+living_holder(Name, Key) ->
+    case holt_nif:whereis(Name, Key) of
+        Holder when node(Holder) =:= node() ->
+            case is_process_alive(Holder) of
+                true -> Holder;
+                false -> holt_nif:whereis(Name, Key)
+            end;
+        Other ->
+            Other
+    end.
+
+%% @doc Returns whether a process is a local one that has exited.  Unlike the test in the native
+%% code, this one waits for the signals that the caller has sent to it.
+-spec has_exited(pid()) -> boolean().
+has_exited(Pid) ->
+    node(Pid) =:= node() andalso not is_process_alive(Pid).
 
 %%--------------------------------------------------------------------
 %% Of a map

@@ -5,29 +5,44 @@
 
 -behaviour(holt_kind).
 
+-include_lib("kernel/include/logger.hrl").
+
 -export([init/2, handle/2, follows/1]).
 -export([note_start/0, started_ms/0, forget_start/1]).
 
-%% The registry whose metadata the map holds, or `none'.
--type state() :: atom().
+%% The map, and the registry whose metadata it holds, or `none'.
+-type state() :: {Map :: atom(), Registry :: atom()}.
 
 -spec init(ok | adopted, holt_options:config()) -> {ok, state()} | {error, term()}.
-init(Opened, #{meta_of := Registry} = Config) ->
+init(Opened, #{name := Name, meta_of := Registry} = Config) ->
     case Registry of
         none -> note_start();
         _ -> holt_meta:note_start(Registry)
     end,
     case holt_meta:give(Opened, Config) of
-        ok -> {ok, Registry};
+        ok -> {ok, {Name, Registry}};
         Error -> Error
     end.
 
 -spec handle(holt_kind:event(), state()) -> {ok, state()} | unknown.
-handle({greeting, To, Links}, Registry) when Registry =/= none ->
+handle({greeting, To, Links}, {_, Registry} = State) when Registry =/= none ->
     _ = holt_meta:call(Registry, To, Links),
-    {ok, Registry};
-handle(_Event, _Registry) ->
+    {ok, State};
+handle({effect, {lost_guesses, Keys, Count}}, {Name, _} = State) ->
+    _ = holt_log:may_say(Name, conflicts) andalso log_lost_guesses(Name, Keys, Count),
+    {ok, State};
+handle(_Event, _State) ->
     unknown.
+
+-spec log_lost_guesses(Map :: atom(), Keys :: [term()], Count :: pos_integer()) -> ok.
+log_lost_guesses(Name, Keys, Count) ->
+    More = [io_lib:format("~b more", [Count - length(Keys)]) || Count > length(Keys)],
+    ?LOG_WARNING(
+        "holt: map ~ts keeps the cluster's values of keys that this node had read and then "
+        "written before it met a peer: ~ts",
+        [holt_log:instance(Name), lists:join(", ", [holt_error:show(K, 10) || K <- Keys] ++ More)],
+        holt_log:meta(Name, #{})
+    ).
 
 -spec follows(holt_options:config()) -> none | {module(), atom(), [term()]}.
 follows(#{meta_of := none}) -> none;

@@ -15,8 +15,8 @@
 %% waits as an orphan and goes on with it.
 -module(holt_meta).
 
-%% For holt_registry
--export([get/2, put/3, delete/2]).
+%% Entries
+-export([get/2, put/3, put/4, delete/2]).
 %% For holt_cluster
 -export([evict/2]).
 %% For the root process
@@ -42,7 +42,7 @@ name(Registry) ->
     holt_atom:derive("", Registry, ?SUFFIX).
 
 %%--------------------------------------------------------------------
-%% For holt_registry
+%% Entries
 
 -spec get(Registry :: atom(), Key :: term()) -> {ok, Value :: term()} | error | invalid().
 get(Registry, Key) when is_atom(Registry) ->
@@ -54,21 +54,26 @@ get(_Registry, _Key) ->
     {invalid, no_instance}.
 
 -spec put(Registry :: atom(), Key :: term(), Value :: term()) -> ok | {error, term()} | invalid().
-put(Registry, Key, Value) when is_atom(Registry) ->
+put(Registry, Key, Value) ->
+    put(Registry, Key, Value, none).
+
+-spec put(Registry :: atom(), Key :: term(), Value :: term(), holt_nif:basis()) ->
+    ok | {error, term()} | invalid().
+put(Registry, Key, Value, Basis) when is_atom(Registry) ->
     Deadline = erlang:monotonic_time(millisecond) + ?ABSENT_MAX_MS,
-    put(Registry, Key, holt_value:encode(Value), Deadline);
-put(_Registry, _Key, _Value) ->
+    put(Registry, Key, holt_value:encode(Value), Basis, Deadline);
+put(_Registry, _Key, _Value, _Basis) ->
     {invalid, no_instance}.
 
--spec put(atom(), term(), binary(), Deadline :: integer()) ->
+-spec put(atom(), term(), binary(), holt_nif:basis(), Deadline :: integer()) ->
     ok | {error, term()} | invalid().
-put(Registry, Key, Binary, Deadline) ->
-    case holt_nif:put(name(Registry), Key, Binary) of
+put(Registry, Key, Binary, Basis, Deadline) ->
+    case holt_nif:put_after(name(Registry), Key, Binary, Basis) of
         {invalid, no_instance} ->
             case if_registry(Registry, ok) of
                 ok ->
                     case start(Registry, Deadline) of
-                        ok -> put(Registry, Key, Binary, Deadline);
+                        ok -> put(Registry, Key, Binary, Basis, Deadline);
                         Error -> Error
                     end;
                 Invalid ->

@@ -25,10 +25,6 @@
     {looked_up, Registry :: atom(), Key :: term(), Holder :: pid() | undefined}
     %% The caller, an OTP supervisor, has found a via name taken.  It looks again afterwards.
     | {found_by_supervisor, Registry :: atom(), Key :: term()}
-    %% The caller is about to read, or has deleted, a key in the map of a registry's metadata.
-    | {reading_meta | deleted_meta, Map :: atom(), Key :: term()}
-    %% The caller is about to change metadata.  The plugin may delay it, or make it exit.
-    | writing_meta
     %% Another member has made a change for the caller.
     | {remote_write, Registry :: atom(), holt_waiters:change()}.
 %% `registry': the conflict is the registry's.  `plugin': the plugin stops one of the processes.

@@ -10,6 +10,7 @@ holt__map_init(struct holt_replica *replica)
   holt_buf_init(&map->frontier, replica->mem, 0);
   holt_buf_init(&map->scratch, replica->mem, 0);
   holt_buf_init(&map->saved, replica->mem, 0);
+  holt_buf_init(&map->guesses.keys, replica->mem, 0);
   map->pull.due_ms = UINT64_MAX;
   replica->shares_departures = true;
 }
@@ -41,6 +42,7 @@ holt__map_deinit(struct holt_replica *replica)
   holt_queue_drop(&map->log, replica->mem, map->log.end);
   holt_buf_deinit(&map->frontier);
   holt_buf_deinit(&map->scratch);
+  holt_buf_deinit(&map->guesses.keys);
   holt_entries_deinit(&map->entries);
 }
 

@@ -472,12 +472,30 @@ changes_value(const struct holt_replica *replica, const struct update *update)
                 now->value_size) != 0;
 }
 
+/* A winner that stays as a sibling was not replaced, but has lost. */
+static void
+note_outranked(struct holt_replica *replica, const struct update *update)
+{
+  if (holt_map_of(replica)->guesses.stamp == 0) {
+    return;
+  }
+  const struct holt_map_entry *const before =
+    holt__map_winner(replica, update->before);
+  for (size_t i = 0; i < update->after.count; i++) {
+    if (holt_entry_at(holt_entries_of(replica), update->after.visible[i]) ==
+        before) {
+      holt__guess_outranked(replica, before);
+    }
+  }
+}
+
 static void
 remote_commit(struct holt_replica *replica, const struct update *update,
               uint32_t reply)
 {
   if (changes_value(replica, update)) {
     holt_map_of(replica)->peer_changes++;
+    note_outranked(replica, update);
   }
   update_commit(replica, update);
   if (reply != 0) {

@@ -7,14 +7,76 @@
 -module(holt_duplicate).
 
 -export([is_duplicate/0, is_lost/2, note_loss/2, note_copy/1, note_if_beaten/3]).
+-export([must_not_write/2, watch_if_lost/2, note_refused/4]).
 
 %% A supervisor whose child cannot get its name back gives up within the grace time and this margin.
 -define(ESCALATION_MS, 1000).
 
 -spec is_duplicate() -> boolean().
 is_duplicate() ->
-    Child = holt_lineage:child_of(self()),
-    lists:any(fun holt_marks:is_loser/1, lineage()) orelse is_outranked(Child).
+    is_duplicate(lineage(), holt_lineage:child_of(self())).
+
+-spec is_duplicate(Lineage :: [pid()], holt_lineage:child() | none) -> boolean().
+is_duplicate(Lineage, Child) ->
+    lists:any(fun holt_marks:is_loser/1, Lineage) orelse is_outranked(Child).
+
+%% @doc Returns whether the calling process belongs to a copy that has lost, and has read this key.
+-spec must_not_write(Map :: term(), Key :: term()) -> boolean().
+must_not_write(Map, Key) ->
+    holt_nif:are_writes_watched() andalso
+        begin
+            Lineage = [Pid || Pid <- lists:usort(lineage()), node(Pid) =:= node()],
+            Child = holt_lineage:child_of(self()),
+            has_lost(Lineage, Child) andalso holt_map_reads:covers(reads(Lineage, Child), Map, Key)
+        end.
+
+%% A duplicate may yet run on: its winner may be stale, or its tree may outlive the process in it
+%% that has lost a name.  Its writes count until that is decided, or until it is being stopped.
+-spec has_lost(Lineage :: [pid()], holt_lineage:child() | none) -> boolean().
+has_lost(Lineage, Child) ->
+    lists:any(fun holt_marks:is_copy/1, Lineage ++ tops(Child)) orelse
+        (is_duplicate(Lineage, Child) andalso (is_decided(Child) orelse is_stopping(Lineage))).
+
+-spec is_decided(holt_lineage:child() | none) -> boolean().
+is_decided(#{supervisor := Name, id := Id}) -> holt_nif:child_verdict(Name, Id) =:= lost;
+is_decided(none) -> false.
+
+-spec is_stopping(Lineage :: [pid()]) -> boolean().
+is_stopping(Lineage) ->
+    holt_marks:is_condemned(self()) orelse lists:any(fun is_stopped_by_supervisor/1, Lineage).
+
+%% An OTP supervisor monitors a child only while it stops it.
+-spec is_stopped_by_supervisor(pid()) -> boolean().
+is_stopped_by_supervisor(Pid) ->
+    case process_info(Pid, [parent, monitored_by]) of
+        [{parent, Parent}, {monitored_by, Watchers}] when node(Parent) =:= node() ->
+            lists:member(Parent, Watchers) andalso
+                element(1, proc_lib:translate_initial_call(Parent)) =:= supervisor;
+        _ ->
+            false
+    end.
+
+-spec reads(Lineage :: [pid()], holt_lineage:child() | none) -> [holt_map_reads:read()].
+reads(Lineage, none) ->
+    lists:flatmap(fun holt_map_reads:of_process/1, Lineage);
+reads(Lineage, #{supervisor := Name, keeper := Keeper} = Child) ->
+    OfChild = [
+        holt_map_reads:of_child(Config, Keeper, tops(Child))
+     || {ok, Config} <- [holt_children:find_config(Name)]
+    ],
+    lists:append([reads(Lineage, none) | OfChild]).
+
+-spec tops(holt_lineage:child() | none) -> [pid()].
+tops(#{supervisor := Name, id := Id, role := Role}) when Role =/= starting ->
+    holt_keepers:process(Name, Id);
+tops(_NoneOrStarting) ->
+    [].
+
+%% @doc Has the writes of a child checked if its record shows a loss that is not marked yet.
+-spec watch_if_lost(Supervisor :: atom(), Id :: term()) -> ok.
+watch_if_lost(Name, Id) ->
+    _ = is_lost(Name, Id) andalso holt_marks:watch_writes(),
+    ok.
 
 %% @doc Returns whether another member has the better claim to a child.
 -spec is_lost(Supervisor :: atom(), Id :: term()) -> boolean().
@@ -25,7 +87,7 @@ is_lost(Name, Id) ->
 %% child, the rest of that tree may follow it.
 -spec note_loss(Loser :: pid(), GraceMs :: pos_integer()) -> ok.
 note_loss(Loser, GraceMs) ->
-    ok = holt_marks:note_loser(Loser, holt_marks:lifetime_ms()),
+    ok = note_copy(Loser),
     case holt_lineage:child_of(Loser) of
         #{role := descendant, supervisor := Name, id := Id} ->
             Note = fun(Top) -> holt_marks:note_loser(Top, GraceMs + ?ESCALATION_MS) end,
@@ -37,6 +99,7 @@ note_loss(Loser, GraceMs) ->
 %% @doc Notes that a child's process is stopped as a copy, even if this member gets the child back.
 -spec note_copy(pid()) -> ok.
 note_copy(Pid) ->
+    ok = holt_marks:note_copy(Pid),
     holt_marks:note_loser(Pid, holt_marks:lifetime_ms()).
 
 %% @doc Does the same for a process of a start that is interrupted because another copy has won.
@@ -47,6 +110,11 @@ note_if_beaten(Name, Id, Pid) ->
         true -> note_copy(Pid);
         false -> ok
     end.
+
+%% @doc Does the same for a process that has started, and finds its name or its record taken.
+-spec note_refused(Supervisor :: atom(), Id :: term(), pid(), Refusal :: term()) -> ok.
+note_refused(_Name, _Id, Pid, {error, {already_started, _}}) -> note_copy(Pid);
+note_refused(Name, Id, Pid, _Refusal) -> note_if_beaten(Name, Id, Pid).
 
 %% The calling process and those above it.  An ancestor with a local name is listed by that name.
 -spec lineage() -> [pid()].

@@ -6,12 +6,16 @@
 %% A process keeps the mark of its first read of each key in its dictionary, which costs later reads
 %% one lookup.  A start function, or a process that a child has started, may be gone when the marks
 %% are needed.  Its marks are therefore also entered in a table, under the child's keeper.
+%%
+%% The marks also tell which of its writes rest on a read: see {@link holt_map_access}.  A process
+%% that has one mark for a whole map keeps the hashes of the keys that it misses, while that map may
+%% lack the cluster's entries.
 -module(holt_map_reads).
 
 %% For the process that reads
--export([note_key/2, note_all/1, renew/2]).
+-export([note_key/2, note_all/1, note_miss/2, note_all_missed/1, renew/2, basis/2]).
 %% For keepers, and their check
--export([reset/2, of_child/3, maps/1, has_missed/1]).
+-export([reset/2, of_child/3, of_process/1, maps/1, has_missed/1, covers/3]).
 
 -export_type([read/0]).
 
@@ -19,12 +23,17 @@
 %% Beyond so many keys of a map, one mark stands for all of it.
 -define(KEYS_MAX, 8).
 
+-define(MISSES, '$holt_misses').
+%% Beyond so many misses in a map, every key counts as missed.
+-define(MISSES_MAX, 1024).
+
 -type scope() :: {key, term()} | all.
 -type mark() :: non_neg_integer().
 -type read() :: {Map :: atom(), scope(), mark()}.
 -type config() :: holt_children:config().
 %% The table and the keeper under which a process also enters its marks.
 -type keeper() :: {ets:tid(), pid()} | none.
+-type misses() :: #{Hash :: non_neg_integer() => []} | all.
 -type notes() :: {keeper(), #{Map :: atom() => #{scope() => mark()}}}.
 
 %% @doc Notes that the calling process is about to read a key.
@@ -67,6 +76,58 @@ mark(Map, {key, Key}) ->
     end;
 mark(Map, all) ->
     holt_nif:map_mark(Map).
+
+%% @doc Notes that the calling process has not found a key that it has noted.
+-spec note_miss(Map :: atom(), Key :: term()) -> ok.
+note_miss(Map, Key) ->
+    case get(?READS) of
+        {_, #{Map := #{all := _}}} -> add_miss(Map, Key, misses(Map));
+        _MarkedByItself -> ok
+    end.
+
+-spec add_miss(Map :: atom(), Key :: term(), misses()) -> ok.
+add_miss(_Map, _Key, all) -> ok;
+add_miss(Map, _Key, Hashes) when map_size(Hashes) >= ?MISSES_MAX -> set_misses(Map, all);
+add_miss(Map, Key, Hashes) -> set_misses(Map, Hashes#{erlang:phash2(Key) => []}).
+
+%% @doc Notes that the calling process is about to learn which keys a map lacks.
+-spec note_all_missed(Map :: atom()) -> ok.
+note_all_missed(Map) ->
+    set_misses(Map, all).
+
+-spec misses(Map :: term()) -> misses().
+misses(Map) ->
+    case get(?MISSES) of
+        #{Map := Misses} -> Misses;
+        _ -> #{}
+    end.
+
+-spec set_misses(Map :: atom(), misses()) -> ok.
+set_misses(Map, Misses) ->
+    _ =
+        case get(?MISSES) of
+            undefined -> put(?MISSES, #{Map => Misses});
+            Maps -> put(?MISSES, Maps#{Map => Misses})
+        end,
+    ok.
+
+%% @doc Returns what the calling process has read under a key.
+-spec basis(Map :: term(), Key :: term()) -> holt_nif:basis().
+basis(Map, Key) ->
+    case get(?READS) of
+        {_, #{Map := #{{key, Key} := _}}} -> read;
+        {_, #{Map := #{all := _}}} -> basis_by(misses(Map), Key);
+        _ -> none
+    end.
+
+-spec basis_by(misses(), Key :: term()) -> read | maybe_read.
+basis_by(all, _Key) ->
+    read;
+basis_by(Hashes, Key) ->
+    case map_size(Hashes) > 0 andalso is_map_key(erlang:phash2(Key), Hashes) of
+        true -> read;
+        false -> maybe_read
+    end.
 
 %% @doc Takes a new mark of a key whose current state the calling process knows, because it has
 %% deleted the key or reads it again.  A deleted key would otherwise look like a peer's change.
@@ -142,6 +203,7 @@ remove(Table, Keeper, Map, Scope) ->
 -spec reset(config(), Inherited :: [Map :: atom()] | term()) -> ok.
 reset(#{reads := Table}, Inherited) ->
     _ = erase(?READS),
+    _ = erase(?MISSES),
     try
         true = ets:delete(Table, self()),
         _ = [
@@ -165,6 +227,7 @@ of_child(#{reads := Table}, Keeper, Tops) ->
     Pids = [Pid || Top <- Tops, node(Top) =:= node(), Pid <- holt_keepers:tree(Top)],
     Entered ++ lists:flatmap(fun of_process/1, Pids).
 
+%% @doc Returns what a local process has read itself.
 -spec of_process(pid()) -> [read()].
 of_process(Pid) ->
     [
@@ -178,6 +241,12 @@ of_process(Pid) ->
 -spec maps([read()]) -> [Map :: atom()].
 maps(Reads) ->
     lists:usort([Map || {Map, _, _} <- Reads]).
+
+%% @doc Returns whether these reads include a key.
+-spec covers([read()], Map :: term(), Key :: term()) -> boolean().
+covers(Reads, Map, Key) ->
+    Scopes = [Scope || {Of, Scope, _} <- Reads, Of =:= Map],
+    lists:member(all, Scopes) orelse lists:member({key, Key}, Scopes).
 
 %% @doc Returns whether a peer has changed any of that since.
 -spec has_missed([read()]) -> boolean().

@@ -110,6 +110,7 @@ review(Task, #data{name = Name, id = Id, life = Life, notes = Notes} = Data) ->
             {owner, Data};
         %% While a netsplit heals, the winner's record may arrive before its member is visible.
         {{Owner, _, _, _, _, _, _}, true} when Owner =/= here ->
+            _ = is_pid(Pid) andalso holt_marks:watch_writes(),
             {outranked, Data};
         {none, true} when is_pid(Pid), is_map_key(backup, Notes) ->
             %% The other side of a netsplit has presumed this temporary child dead.
