@@ -92,6 +92,7 @@ struct nif_instance {
   ErlNifPid process; /* The replica process. */
   bool unheard;      /* It has not heard of something: who unlocks wakes it. */
   struct nif_owners owners; /* To be watched. */
+  _Atomic(bool) is_old;     /* A reader has found that it is no longer new. */
   bool closed;
   bool sealed;                 /* It is stopping, and refuses writes. */
   bool paused;                 /* Its peers have been told so. */

@@ -247,14 +247,28 @@ nif_restoring(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return nif_number_of(env, argv[0], NIF_MAP, count_restoring);
 }
 
+/* The flag spares later misses a reading of the clock. */
+static uint64_t
+new_for_ms(ErlNifEnv *env, struct nif_instance *instance)
+{
+  if (atomic_load_explicit(&instance->is_old, memory_order_relaxed)) {
+    return 0;
+  }
+  const uint64_t age_ms = nif_now(env).mono_ms - instance->opened.mono_ms;
+  if (age_ms < NEW_MS) {
+    return NEW_MS - age_ms;
+  }
+  atomic_store_explicit(&instance->is_old, true, memory_order_relaxed);
+  return 0;
+}
+
 /* See holt_nif:newness().  Under the lock. */
 static ERL_NIF_TERM
-newness(ErlNifEnv *env, const struct nif_instance *instance)
+newness(ErlNifEnv *env, struct nif_instance *instance)
 {
-  const uint64_t until_ms = instance->opened.mono_ms + NEW_MS;
-  const uint64_t now_ms = nif_now(env).mono_ms;
-  if (now_ms < until_ms) {
-    return enif_make_uint64(env, until_ms - now_ms);
+  const uint64_t left_ms = new_for_ms(env, instance);
+  if (left_ms > 0) {
+    return enif_make_uint64(env, left_ms);
   }
   if (instance->kind != NIF_MAP) {
     return nif_atoms.alone;

@@ -7,9 +7,9 @@
 %% one lookup.  A start function, or a process that a child has started, may be gone when the marks
 %% are needed.  Its marks are therefore also entered in a table, under the child's keeper.
 %%
-%% The marks also tell which of its writes rest on a read: see {@link holt_map_access}.  A process
-%% that has one mark for a whole map keeps the hashes of the keys that it misses, while that map may
-%% lack the cluster's entries.
+%% The marks also tell which of its writes rest on a read: see {@link holt_map_access}.  One mark
+%% for a whole map is too coarse for that, so a process also keeps the hashes of the keys that it
+%% misses while a map may lack the cluster's entries.
 -module(holt_map_reads).
 
 %% For the process that reads
@@ -77,23 +77,24 @@ mark(Map, {key, Key}) ->
 mark(Map, all) ->
     holt_nif:map_mark(Map).
 
-%% @doc Notes that the calling process has not found a key that it has noted.
+%% @doc Notes that the calling process has not found a key.
 -spec note_miss(Map :: atom(), Key :: term()) -> ok.
 note_miss(Map, Key) ->
-    case get(?READS) of
-        {_, #{Map := #{all := _}}} -> add_miss(Map, Key, misses(Map));
-        _MarkedByItself -> ok
+    Hash = erlang:phash2(Key),
+    case misses(Map) of
+        all -> ok;
+        #{Hash := _} -> ok;
+        Hashes when map_size(Hashes) >= ?MISSES_MAX -> set_misses(Map, all);
+        Hashes -> set_misses(Map, Hashes#{Hash => []})
     end.
-
--spec add_miss(Map :: atom(), Key :: term(), misses()) -> ok.
-add_miss(_Map, _Key, all) -> ok;
-add_miss(Map, _Key, Hashes) when map_size(Hashes) >= ?MISSES_MAX -> set_misses(Map, all);
-add_miss(Map, Key, Hashes) -> set_misses(Map, Hashes#{erlang:phash2(Key) => []}).
 
 %% @doc Notes that the calling process is about to learn which keys a map lacks.
 -spec note_all_missed(Map :: atom()) -> ok.
 note_all_missed(Map) ->
-    set_misses(Map, all).
+    case misses(Map) of
+        all -> ok;
+        _Some -> set_misses(Map, all)
+    end.
 
 -spec misses(Map :: term()) -> misses().
 misses(Map) ->
@@ -115,8 +116,8 @@ set_misses(Map, Misses) ->
 -spec basis(Map :: term(), Key :: term()) -> holt_nif:basis().
 basis(Map, Key) ->
     case get(?READS) of
-        {_, #{Map := #{{key, Key} := _}}} -> read;
         {_, #{Map := #{all := _}}} -> basis_by(misses(Map), Key);
+        {_, #{Map := #{{key, Key} := _}}} -> read;
         _ -> none
     end.
 

@@ -122,32 +122,35 @@ guarded(Map, Key, Write) ->
 get_meta(Registry, Key) when is_atom(Registry) ->
     Map = holt_meta:name(Registry),
     ok = holt_map_reads:note_key(Map, Key),
-    case holt_meta:get(Registry, Key) of
-        error -> get_missed_meta(Registry, Map, Key);
-        Found -> Found
+    case holt_nif:find(Map, Key) of
+        {Value} -> {ok, Value};
+        {invalid, no_instance} -> get_unstarted_meta(Registry, Map, Key);
+        {invalid, Cause} -> {invalid, Cause};
+        {Binary, encoded} -> {ok, holt_value:decode(Map, Binary)};
+        Newness -> get_missed_meta(Newness, Registry, Map, Key)
     end;
 get_meta(_Registry, _Key) ->
     {invalid, no_instance}.
 
--spec get_missed_meta(Registry :: atom(), Map :: atom(), Key :: term()) -> found().
-get_missed_meta(Registry, Map, Key) ->
-    Newness =
-        case holt_nif:newness(Map) of
-            {invalid, _NotStarted} -> holt_nif:newness(Registry);
-            OfMap -> OfMap
-        end,
-    case Newness of
-        none ->
-            error;
-        Ms when is_integer(Ms) ->
-            ok = holt_first_copy:await(Map, Registry, Ms),
-            case holt_read:entry(Map, Key) of
-                {ok, _} -> get_again(Map, Key);
-                _MissingOrNotStarted -> missed(Map, Key)
-            end;
-        _AloneOrStopped ->
-            missed(Map, Key)
+%% The map starts with its first entry, or when a peer is found to have it.
+-spec get_unstarted_meta(Registry :: atom(), Map :: atom(), Key :: term()) -> found().
+get_unstarted_meta(Registry, Map, Key) ->
+    case holt_nif:count(Registry) of
+        {invalid, Cause} -> {invalid, Cause};
+        _IsRegistry -> get_missed_meta(holt_nif:newness(Registry), Registry, Map, Key)
     end.
+
+-spec get_missed_meta(holt_nif:newness() | holt_nif:invalid(), atom(), atom(), term()) -> found().
+get_missed_meta(none, _Registry, _Map, _Key) ->
+    error;
+get_missed_meta(Ms, Registry, Map, Key) when is_integer(Ms) ->
+    ok = holt_first_copy:await(Map, Registry, Ms),
+    case holt_read:entry(Map, Key) of
+        {ok, _} -> get_again(Map, Key);
+        _MissingOrNotStarted -> missed(Map, Key)
+    end;
+get_missed_meta(_AloneOrStopped, _Registry, Map, Key) ->
+    missed(Map, Key).
 
 -spec put_meta(Registry :: term(), Key :: term(), Value :: term()) ->
     ok | {error, term()} | holt_nif:invalid().
