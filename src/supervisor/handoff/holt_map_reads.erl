@@ -15,7 +15,7 @@
 %% For the process that reads
 -export([note_key/2, note_all/1, note_miss/2, note_all_missed/1, renew/2, basis/2]).
 %% For keepers, and their check
--export([reset/2, of_child/3, of_process/1, maps/1, has_missed/1, covers/3]).
+-export([reset/2, of_child/3, of_process/1, maps/1, has_missed/1, of_key/3]).
 
 -export_type([read/0]).
 
@@ -243,11 +243,10 @@ of_process(Pid) ->
 maps(Reads) ->
     lists:usort([Map || {Map, _, _} <- Reads]).
 
-%% @doc Returns whether these reads include a key.
--spec covers([read()], Map :: term(), Key :: term()) -> boolean().
-covers(Reads, Map, Key) ->
-    Scopes = [Scope || {Of, Scope, _} <- Reads, Of =:= Map],
-    lists:member(all, Scopes) orelse lists:member({key, Key}, Scopes).
+%% @doc Returns those of the reads that include a key.
+-spec of_key([read()], Map :: term(), Key :: term()) -> [read()].
+of_key(Reads, Map, Key) ->
+    [Read || {Of, Scope, _} = Read <- Reads, Of =:= Map, lists:member(Scope, [all, {key, Key}])].
 
 %% @doc Returns whether a peer has changed any of that since.
 -spec has_missed([read()]) -> boolean().
