@@ -30,36 +30,34 @@ must_not_write(Map, Key) ->
             Reads = fun() -> holt_map_reads:of_key(reads(Lineage, Child), Map, Key) end,
             case standing(Lineage, Child) of
                 lost -> Reads() =/= [];
-                dismissed -> holt_map_reads:has_missed(Reads());
+                beaten -> holt_map_reads:has_missed(Reads());
                 running -> false
             end
         end.
 
-%% `dismissed': the copy has to stop, but still serves, and no winner is certain.  If its rival is
-%% stale, its successor starts from its writes.  So they count, unless it has missed one itself.
+%% `beaten': the copy still serves, and its rival may turn out to be stale.  Its successor then
+%% starts from its writes.  So they count, unless it has itself missed a write to that key.
 %%
-%% Any other duplicate may yet run on: it may get its child back, or its tree may outlive the
-%% process in it that has lost a name.
--spec standing(Lineage :: [pid()], holt_lineage:child() | none) -> lost | dismissed | running.
+%% A duplicate is `running' if its tree may outlive the process in it that has lost a name.
+-spec standing(Lineage :: [pid()], holt_lineage:child() | none) -> lost | beaten | running.
 standing(Lineage, Child) ->
     IsCopy = lists:any(fun holt_marks:is_copy/1, Lineage ++ tops(Child)),
     IsDuplicate = IsCopy orelse is_duplicate(Lineage, Child),
-    case IsDuplicate andalso is_final(Lineage, Child, IsCopy) of
-        true -> lost;
-        false when IsCopy -> dismissed;
-        false -> running
+    case IsDuplicate andalso {is_final(Lineage, Child, IsCopy), IsCopy orelse is_beaten(Child)} of
+        {true, _} -> lost;
+        {false, true} -> beaten;
+        _ -> running
     end.
 
 -spec is_final(Lineage :: [pid()], holt_lineage:child() | none, IsCopy :: boolean()) -> boolean().
 is_final(_Lineage, none, IsCopy) ->
     IsCopy;
-is_final(Lineage, #{supervisor := Name, id := Id}, _IsCopy) ->
-    has_confirmed_rival(holt_nif:child_get(Name, Id)) orelse
-        lists:any(fun holt_marks:has_lost_any/1, Lineage) orelse is_stopping(Lineage).
+is_final(Lineage, _Child, _IsCopy) ->
+    lists:any(fun holt_marks:has_lost_any/1, Lineage) orelse is_stopping(Lineage).
 
--spec has_confirmed_rival(Record :: tuple() | none) -> boolean().
-has_confirmed_rival({Owner, _, _, _, _, _, IsConfirmed}) -> Owner =/= here andalso IsConfirmed;
-has_confirmed_rival(_NoRecord) -> false.
+-spec is_beaten(holt_lineage:child() | none) -> boolean().
+is_beaten(#{supervisor := Name, id := Id}) -> holt_nif:child_verdict(Name, Id) =:= lost;
+is_beaten(none) -> false.
 
 -spec is_stopping(Lineage :: [pid()]) -> boolean().
 is_stopping(Lineage) ->
