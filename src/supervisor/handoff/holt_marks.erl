@@ -6,6 +6,7 @@
 -export([new_table/0, sweep/0, lifetime_ms/0]).
 -export([note_exit/2, has_exited_with_noproc/1, condemn/1, is_condemned/1]).
 -export([note_loss/3, has_lost/2, has_lost_any/1, note_loser/2, is_loser/1]).
+-export([note_copy/1, is_copy/1, watch_writes/0]).
 -export([note_link/2, linked_to/1, note_registrations/2, registrations/1]).
 -export([note_abandoned/1, is_abandoned/1, note_hang/1, has_hung/1]).
 -export([note_first_start/2, forget_first_start/1]).
@@ -37,9 +38,12 @@ sweep() ->
     IsNeeded = fun
         ({condemned, Pid}) -> is_process_alive(Pid);
         ({registrations, Pid}) -> is_process_alive(Pid);
+        ({copy, Pid}) -> node(Pid) =:= node() andalso is_process_alive(Pid);
         (_) -> false
     end,
     _ = [ets:delete(?MODULE, Key) || Key <- ets:select(?MODULE, Old), not IsNeeded(Key)],
+    Copies = ets:select(?MODULE, [{{{copy, '$1'}, '_', '_'}, [], ['$1']}]),
+    _ = lists:any(fun(Pid) -> IsNeeded({copy, Pid}) end, Copies) andalso watch_writes(),
     ok.
 
 %% @doc Remembers an exit reason that a caller could take for a request that never arrived.
@@ -126,6 +130,21 @@ note_loser(Pid, Ms) ->
 -spec is_loser(pid()) -> boolean().
 is_loser(Pid) ->
     lists:any(fun(Deadline) -> holt_deadline:left(Deadline) > 0 end, find({loser, Pid})).
+
+%% @doc Notes, for as long as a process runs, that nothing can undo its loss.
+-spec note_copy(pid()) -> ok.
+note_copy(Pid) ->
+    ok = mark({copy, Pid}, true),
+    watch_writes().
+
+-spec is_copy(pid()) -> boolean().
+is_copy(Pid) ->
+    has({copy, Pid}).
+
+%% @doc Has the writers of maps check whether they have lost, until after the next sweep.
+-spec watch_writes() -> ok.
+watch_writes() ->
+    holt_nif:watch_writes(?LIFETIME_MS + 5000).
 
 %% @doc Notes the registrations of a local loser until it exits.  Only the first note counts,
 %% because the names may be gone when a later one is made.

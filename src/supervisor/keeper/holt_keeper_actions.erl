@@ -159,6 +159,7 @@ perform({patient_timer, Ms}, _Pid, #data{notes = #{began := Began}} = Data) ->
     start_timer(FirstMs, note(patience, Patience, Data));
 perform({signal, Reason}, Pid, Data) ->
     ok = mark_new_links(Data),
+    ok = holt_duplicate:watch_if_lost(Data#data.name, Data#data.id),
     step({signalled, holt_handoff:signal(Pid, Reason)}, Data);
 perform({cancel, Reason}, Pid, #data{notes = Notes} = Data) ->
     ok = undo_all(?TRANSIENT, Data),

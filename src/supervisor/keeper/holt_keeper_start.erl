@@ -453,6 +453,7 @@ record(Id, Started, #{shutdown := Shutdown} = Child, {IsNew, IsKeeper}, #{name :
             ok = holt_trials:started(Config, Child, Pid),
             {started, Started, Seq};
         Refused ->
+            ok = holt_duplicate:note_refused(Name, Id, Pid, Refused),
             ok = discard(Pid, Shutdown),
             ok = holt_causal:release_names(Pid),
             Refused
