@@ -74,10 +74,11 @@ struct nif_instance {
   ErlNifMutex *writers;    /* First come, first served; cheap to wait for. */
   ErlNifRWLock *lock;
   struct holt_mem mem;
-  struct holt_tuning tuning; /* Set once, as are the next seven. */
+  struct holt_tuning tuning; /* Set once, as are the next eight. */
   uint64_t orphan_ms;        /* For whoever watches the root. */
   uint64_t options_hash;     /* Of the options that stay in Erlang. */
   uint64_t policy;           /* HOLT_POLICY_ */
+  struct holt_time opened;
   enum nif_kind kind;
   bool duplicate;    /* Keys are. */
   bool group;        /* And a process has a key once. */
@@ -91,6 +92,7 @@ struct nif_instance {
   ErlNifPid process; /* The replica process. */
   bool unheard;      /* It has not heard of something: who unlocks wakes it. */
   struct nif_owners owners; /* To be watched. */
+  _Atomic(bool) is_old;     /* A reader has found that it is no longer new. */
   bool closed;
   bool sealed;                 /* It is stopping, and refuses writes. */
   bool paused;                 /* Its peers have been told so. */
