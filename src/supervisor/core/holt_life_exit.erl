@@ -61,6 +61,8 @@ cause(Reason, IsCrash, #{now := Now} = Exit, #life{excuse = Excuse}) ->
         {_, {given_state, Until}} when Now < Until, IsCrash, Reason =/= killed -> given_state;
         {#{node := booting}, _} when IsCrash; Reason =:= shutdown -> excused;
         {#{on_handoff := true}, _} when IsCrash -> excused;
+        %% The exit may as well be the child's own, so the backoff has to limit such restarts.
+        {#{in_stop := true}, _} -> excused;
         _ -> own
     end.
 

@@ -90,9 +90,13 @@
     | {error | lasting_error | slow_error, Reason :: term(), Now :: integer()}.
 -type answer() :: restart | {resume, binary()} | {error, holt_handoff:refusal()}.
 %% `on_handoff': it crashed on a handoff message.  `by_link': holt has stopped another process, and
-%% a link may have carried that exit.
+%% a link may have carried that exit.  `in_stop': its reason is `shutdown', and a node or member is
+%% stopping.  Any chain of links and monitors may have passed that reason on.
 -type exit() :: #{
-    now := integer(), node := running | booting | stopping, on_handoff | by_link := boolean()
+    now := integer(),
+    node := running | booting | stopping,
+    on_handoff | by_link := boolean(),
+    in_stop => boolean()
 }.
 -type event() ::
     {admitted, holt_lanes:kind() | none, why()}

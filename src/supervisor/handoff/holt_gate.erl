@@ -33,6 +33,8 @@
 -export([is_ajar/1, slip/2]).
 %% For keepers
 -export([close/2, admit_casts/3, refuse_casts/1, open/1]).
+%% For schedulers
+-export([announce_stop/1]).
 
 -export_type([move/0]).
 
@@ -189,6 +191,15 @@ refuse_casts(Pid) ->
 -spec open(pid()) -> ok.
 open(Pid) ->
     gen_server:cast(?SERVER, {open, Pid}).
+
+%% @doc Notifies all nodes that a local supervisor is stopping its children, ahead of any gate that
+%% closes afterwards.  The caller repeats this each second; see {@link holt_marks:note_stop/1}.
+-spec announce_stop(Name :: atom()) -> ok.
+announce_stop(Name) ->
+    case holt_node_stop:is_requested() of
+        true -> gen_server:cast(?SERVER, {stop, node});
+        false -> gen_server:cast(?SERVER, {stop, {supervisor, Name}})
+    end.
 
 -spec has(pid() | node()) -> boolean().
 has(Key) ->

@@ -7,15 +7,22 @@
 -export([note_exit/2, has_exited_with_noproc/1, condemn/1, is_condemned/1]).
 -export([note_loss/3, has_lost/2, has_lost_any/1, note_loser/2, is_loser/1]).
 -export([note_link/2, linked_to/1, note_registrations/2, registrations/1]).
+-export([note_stop/1, is_stop_under_way/1]).
 -export([note_abandoned/1, is_abandoned/1, note_hang/1, has_hung/1]).
 -export([note_first_start/2, forget_first_start/1]).
 -export([moving/3, note_move/3, above/1, moved_child/1, moved_holder/2]).
 
--export_type([moving/0]).
+-export_type([moving/0, stop/0]).
 
 %% A mark outlasts the name of its process on any replica.
 -define(LIFETIME_MS, 60000).
 -define(LINKS_MAX, 16).
+%% A stop is announced each second.  A process that its last exit reaches may then spend a child's
+%% default `shutdown' time in `terminate/2'.
+-define(STOP_MS, 6000).
+
+%% What stops its children: a whole node, or one member of a supervisor.
+-type stop() :: node | {supervisor, atom()}.
 
 %% A child that is about to move, with hashes of the names in its tree; or a process below one.
 -type moving() :: {child, Id :: term(), [non_neg_integer()]} | {below, Child :: pid()} | none.
@@ -154,6 +161,17 @@ note_link(Pid, Moving) ->
 -spec linked_to(pid()) -> [Moving :: pid()].
 linked_to(Pid) ->
     lists:append(find({linked, Pid})).
+
+%% @doc Notes that children are getting the exit signal `shutdown' somewhere in the cluster.
+-spec note_stop(stop()) -> ok.
+note_stop(Stop) ->
+    mark({stop, Stop}, holt_deadline:new(?STOP_MS)).
+
+%% @doc Returns whether the exits of a stop may still reach the children of this supervisor.
+-spec is_stop_under_way(Name :: atom()) -> boolean().
+is_stop_under_way(Name) ->
+    Deadlines = find({stop, node}) ++ find({stop, {supervisor, Name}}),
+    lists:any(fun(Deadline) -> holt_deadline:left(Deadline) > 0 end, Deadlines).
 
 %% @doc Describes a local child for {@link note_move/3}, and returns the named processes below it.
 %% In a names instance the record holds the name, so other nodes need not know the child's names.
