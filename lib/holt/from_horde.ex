@@ -45,7 +45,8 @@ defmodule Holt.FromHorde do
   ## Options
 
     * `:to` - `:holt` or `:horde`. Required.
-    * `:timeout` - how long to wait, in milliseconds, or `:infinity`. Defaults to 60,000.
+    * `:timeout` - how long to wait, in milliseconds, or `:infinity`. By default, the call waits
+      until the switch has made no progress for a minute.
     * `:ignore` - nodes that are reported as unreachable, and that you know to be dead.
 
   ## Errors
@@ -56,15 +57,15 @@ defmodule Holt.FromHorde do
     * `{:unreachable, nodes}` - these members do not answer.
     * `{:unsupported, causes}` - see the
       [causes](docs/guides/migrate-from-horde.md#if-the-switch-is-refused).
-    * `{:unfinished, status}` - the timeout has passed, and the nodes carry on. Or another call has
+    * `{:unfinished, status}` - the wait has ended, and the nodes carry on. Or another call has
       reversed the switch.
   """
   @spec switch(to: side(), timeout: timeout(), ignore: [node()]) ::
           :ok | {:error, refusal() | {:unfinished, status()}}
   def switch(options) do
     if not Keyword.keyword?(options), do: invalid("the options", options, "a list like [to: :holt]")
-    options = Keyword.validate!(options, [:to, timeout: 60_000, ignore: []])
-    Enum.each([:to, :timeout, :ignore], &check(&1, options[&1]))
+    options = Keyword.validate!(options, [:to, :timeout, ignore: []])
+    Enum.each(Enum.uniq([:to | Keyword.keys(options)]), &check(&1, options[&1]))
     require_bridge()
 
     with :ok <- Switch.begin(options[:to], :mirror, options[:ignore]) do

@@ -23,12 +23,15 @@ defmodule Holt.FromHorde.ChildMover do
   # Longer than a switch waits for all nodes to prepare.
   @prepared_ms 40_000
   @closing_ms 1_000
+  # A child that the last exit reaches may spend its default `:shutdown` time in `terminate/2`.
+  @spread_ms 5_000
   # Less than `:shutdown` above.
   @last_jobs_ms 2_000
 
   # `jobs` maps each job's process to its key. `failed` has the keys that cannot start. `budget` is
   # the number of moves that this tick has been granted, and `moves` how many of them are left.
-  defstruct [:instance, :choice, :next_plan] ++
+  # `spread_until` is the witness's.
+  defstruct [:instance, :choice, :next_plan, spread_until: :infinity] ++
               [stage: :idle, queue: [], jobs: %{}, failed: [], doubted: %{}, budget: 0, moves: 0]
 
   @spec start_link(Instance.t()) :: GenServer.on_start()
@@ -80,7 +83,7 @@ defmodule Holt.FromHorde.ChildMover do
     else
       state = %{enter(state, {:prepared, now() + @prepared_ms}) | choice: choice}
       _ = update_record(view(state, choice), state, :present)
-      {:reply, :ok, state}
+      {:reply, :ok, spread_until(state, :infinity)}
     end
   end
 
@@ -90,6 +93,7 @@ defmodule Holt.FromHorde.ChildMover do
   def handle_info(:tick, state) do
     # While Horde goes down, its replica may be gone already.
     state = Side.attempt(state, fn -> advance(state) end) |> pace() |> run()
+    Side.attempt(:ok, fn -> cover_other_members(state) end)
     Process.send_after(self(), :tick, @tick_ms)
     {:noreply, state}
   end
@@ -145,14 +149,14 @@ defmodule Holt.FromHorde.ChildMover do
   defp plan(%{instance: instance} = state, choice) do
     began = now()
     view = view(state, choice)
-    stage = next_stage(state.stage, Plan.arrived?(view) and Board.children_moved?(choice))
+    stage = next_stage(state, Plan.arrived?(view) and Board.children_moved?(choice))
     entered = %{enter(state, stage) | choice: choice}
     {view, jobs} = if stage == :idle, do: close(view, instance), else: jobs(view, entered)
     :ok = Board.put_mover(instance, if(Plan.settled?(view), do: choice))
     wake_ups = if state.stage == :switching and closing?(stage), do: Plan.wake_ups(view), else: []
 
     %{
-      entered
+      spread_until(entered, end_of_spread(entered, view))
       | next_plan: now() + Plan.pause_ms(began, now(), if(jobs == [], do: 1, else: @plan_ms)),
         queue: jobs ++ wake_ups,
         failed:
@@ -161,13 +165,56 @@ defmodule Holt.FromHorde.ChildMover do
     }
   end
 
-  defp next_stage({:prepared, until} = stage, arrived?),
-    do: if(now() < until, do: stage, else: next_stage(:switching, arrived?))
+  defp next_stage(%{stage: stage} = state, arrived?) do
+    case {stage, arrived?} do
+      {{:prepared, until}, _} ->
+        if now() < until, do: stage, else: next_stage(%{state | stage: :switching}, arrived?)
 
-  defp next_stage(_stage, false), do: :switching
-  defp next_stage(:switching, true), do: {:closing, now() + @closing_ms}
-  defp next_stage({:closing, at} = stage, true), do: if(now() < at, do: stage, else: :idle)
-  defp next_stage(:idle, true), do: :idle
+      {_stage, false} ->
+        :switching
+
+      {:switching, true} ->
+        {:closing, now() + @closing_ms}
+
+      {{:closing, at}, true} ->
+        if now() < max(at, state.spread_until), do: stage, else: :idle
+
+      {:idle, true} ->
+        :idle
+    end
+  end
+
+  # Links also join the children of different supervisors. A hit on the target does not prolong this
+  # time, or children that keep ending with `:shutdown` would never let the switch finish.
+  defp end_of_spread(%{stage: :idle}, _view), do: :infinity
+  defp end_of_spread(%{stage: {:prepared, _}}, _view), do: :infinity
+
+  defp end_of_spread(state, view) do
+    others = Instance.all(:supervisor) -- [state.instance]
+    on_source? = &Side.attempt(false, fn -> Plan.on_source?(Record.all(&1), view.to) end)
+
+    if Plan.on_source?(view.record, view.to) or Enum.any?(others, on_source?),
+      do: :infinity,
+      else: min(state.spread_until, now() + @spread_ms)
+  end
+
+  # A member of holt without a mover keeps no record, so holt itself has to restart what is hit.
+  defp cover_other_members(%{stage: :idle}), do: :ok
+
+  defp cover_other_members(%{instance: instance} = state) do
+    members = Keyword.values(:holt_cluster.members(instance.name))
+
+    if now() < state.spread_until and members -- Enum.map(Record.movers(instance), &node/1) != [],
+      do: Side.announce_stop(instance),
+      else: :ok
+  end
+
+  defp spread_until(%{spread_until: time} = state, time), do: state
+
+  defp spread_until(state, time) do
+    Witness.spread_until(state.instance, time)
+    %{state | spread_until: time}
+  end
 
   defp closing?(stage), do: match?({:closing, _}, stage)
 

@@ -35,7 +35,6 @@ defmodule Holt.FromHorde.Job do
     announce = fn pid ->
       if Process.alive?(job) and Board.in_charge(instance) != entry.side do
         Record.put(instance, key, %{moving | pid: pid})
-        if pid, do: Witness.expose(pid, job)
         true
       end
     end
@@ -84,7 +83,7 @@ defmodule Holt.FromHorde.Job do
   # A former process that is still stopping has the child's names. The next plan tries again.
   defp adopt(_instance, _key, _entry), do: :ok
 
-  defp ended(_instance, _key, _entry, :hit), do: :ok
+  defp ended(instance, key, entry, :hit), do: Record.put(instance, key, Plan.orphan(entry))
 
   # Horde's replica has lost the child, but its supervisor has it still.
   defp ended(instance, {:horde, _} = key, entry, :running) do
@@ -155,9 +154,10 @@ defmodule Holt.FromHorde.Job do
   # A node without a mover has only holt, or is stopping. holt forgets no child in either case.
   defp land(_instance, %{side: :holt, owner: nil}), do: :ok
 
+  # The watch comes first, or the mover could find a child gone whose exit nothing has judged.
   defp land(instance, entry) do
-    Record.put(instance, {:landed, entry.pid}, entry)
     Witness.watch(instance, {:landed, entry.pid}, entry, entry.starts > 0)
+    Record.put(instance, {:landed, entry.pid}, entry)
   end
 
   # The successor may read what the child has saved in `terminate/2`.

@@ -13,7 +13,7 @@ defmodule Holt.FromHorde.Plan do
   # target, and Horde can still forget it.
   #
   # An entry is deleted only for a child that has ended: its side no longer lists it, although that
-  # side has run all along and no move has hit the child (see `Holt.FromHorde.Witness`). A mover
+  # side has run all along and its exit was no hit (see `Holt.FromHorde.Witness`). A mover
   # ends with its node's Horde. So whatever Horde forgets is an orphan in the record, like the
   # children of a lost node, and `Holt.FromHorde.Recovery` starts it.
   #
@@ -318,6 +318,11 @@ defmodule Holt.FromHorde.Plan do
   @spec arrived?(view()) :: boolean()
   def arrived?(view),
     do: left(view) == [] and Enum.all?(Map.values(view.record), &on_target?(&1, view))
+
+  @doc "Returns whether a record has a process on the source, whose exit could spread."
+  @spec on_source?(Record.t(), to :: FromHorde.side()) :: boolean()
+  def on_source?(record, to),
+    do: Enum.any?(record, fn {_key, entry} -> entry.side != to and not failed?(entry) end)
 
   @doc "Returns whether so many of the mover's children fail to start that it stops no more."
   @spec paused?(failed :: non_neg_integer()) :: boolean()

@@ -5,7 +5,8 @@ defmodule Holt.FromHorde.Side do
   #
   #   * Horde's process `Name.Supervisor`, the records in `Name.Crdt`, and the table of metadata.
   #   * Its process `Name.ProcessesSupervisor`, with its restart limit and its stop by id.
-  #   * The names of holt's replica process and metadata map, and a child's extra keys.
+  #   * The names of holt's replica process and metadata map, a child's extra keys, and the notice
+  #     of a stop.
 
   alias Holt.FromHorde
   alias Holt.FromHorde.{Board, Instance, Plan, Record, Spec}
@@ -211,6 +212,10 @@ defmodule Holt.FromHorde.Side do
     _ = attempt(nil, fn -> :sys.replace_state(processes(instance), change, 0) end)
     :ok
   end
+
+  @doc "Makes the other members restart children that exit with `:shutdown`, for some seconds."
+  @spec announce_stop(Instance.t()) :: :ok
+  def announce_stop(instance), do: :holt_gate.announce_stop(instance.name)
 
   @doc "Returns the length of the longest mailbox of Horde's replicas on this node."
   @spec backlog() :: non_neg_integer()

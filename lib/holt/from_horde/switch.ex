@@ -17,6 +17,7 @@ defmodule Holt.FromHorde.Switch do
   @meta_ms 1_000
   @copy_ms 60_000
   @prepare_ms 30_000
+  @stall_ms 60_000
 
   @doc "Puts a side in charge, unless that is refused. `meta` is as for `Rules.meta_changes/3`."
   @spec begin(FromHorde.side(), meta :: :mirror | :overwrite, ignored :: [node()]) ::
@@ -108,13 +109,14 @@ defmodule Holt.FromHorde.Switch do
     }
   end
 
-  @doc "Waits until nothing is left on the other side."
-  @spec await(FromHorde.side(), timeout(), ignored :: [node()]) ::
+  @doc "Waits until nothing is left on the other side. Without a timeout, it gives up in a stall."
+  @spec await(FromHorde.side(), timeout() | nil, ignored :: [node()]) ::
           :ok | {:error, {:unfinished, FromHorde.status()}}
   def await(to, timeout, ignored) do
     now = System.monotonic_time(:millisecond)
-    deadline = if timeout == :infinity, do: :infinity, else: now + timeout
-    poll(%{to: to, ignored: ignored, deadline: deadline, log_at: now, quiet: 0})
+    deadline = if timeout == :infinity, do: :infinity, else: now + (timeout || @stall_ms)
+    wait = %{to: to, ignored: ignored, timeout: timeout, deadline: deadline}
+    poll(Map.merge(wait, %{least_left: :infinity, log_at: now, quiet: 0}))
   end
 
   defp poll(%{to: to} = wait) do
@@ -122,7 +124,7 @@ defmodule Holt.FromHorde.Switch do
     status = status()
     now = System.monotonic_time(:millisecond)
     done? = status.left == 0 and status.unreachable -- wait.ignored == []
-    wait = %{wait | quiet: if(done?, do: wait.quiet + 1, else: 0)}
+    wait = %{extend(wait, status, now) | quiet: if(done?, do: wait.quiet + 1, else: 0)}
 
     cond do
       status.in_charge != to ->
@@ -139,6 +141,18 @@ defmodule Holt.FromHorde.Switch do
         poll(if now >= wait.log_at and not done?, do: log_progress(wait, status, now), else: wait)
     end
   end
+
+  @doc "Moves the deadline of a wait without a timeout, if less is left than ever. It is pure."
+  @spec extend(wait, FromHorde.status(), now :: integer()) :: wait when wait: map()
+  def extend(%{timeout: nil, least_left: least} = wait, %{left: left} = status, now)
+      when left < least do
+    # A node that has not answered is missing from `left`.
+    if status.unreachable -- wait.ignored == [],
+      do: %{wait | least_left: left, deadline: now + @stall_ms},
+      else: wait
+  end
+
+  def extend(wait, _status, _now), do: wait
 
   defp pause_ms(%{deadline: :infinity}, began, now), do: Plan.pause_ms(began, now, @poll_ms)
   defp pause_ms(wait, began, now), do: min(Plan.pause_ms(began, now, @poll_ms), wait.deadline - now)

@@ -76,7 +76,8 @@ defmodule Holt.FromHorde.View do
   defp perform({:put, key, entry}, view, instance) do
     Record.put(instance, key, entry)
     restarted? = is_map_key(view.record, key) and view.record[key].pid != entry.pid
-    if entry.phase == :runs, do: Witness.watch(instance, key, entry, restarted? or entry.starts > 0)
+    successor? = restarted? or entry.starts > 0 or entry.found != nil
+    if entry.phase == :runs, do: Witness.watch(instance, key, entry, successor?)
   end
 
   defp perform({:delete, key}, _view, instance), do: Record.delete(instance, key)

@@ -3,12 +3,11 @@ defmodule Holt.FromHorde.Witness do
   @moduledoc false
   # Monitors the recorded children of one supervisor on this node, to tell why one has gone.
   #
-  # A move stops a child with `:shutdown`. That reason spreads through links, monitors and open
-  # calls, and a supervisor takes it for the end of a transient child. So a stop *exposes* the
-  # children that are linked to that child or monitor it, and theirs in turn. A process that has
-  # just been restarted is exposed too, since it may attach itself to one that is about to exit. A
-  # process is *hit* if it exits while exposed, or with the exit of a call, unless it has chosen the
-  # reason.
+  # A move stops a child with `:shutdown`, and so does a node's stop. That reason spreads through
+  # links and monitors, and a supervisor takes it for the end of a transient child. No process can
+  # tell where it came from. So until the mover says that no exit is *spreading* any more, a child
+  # ends only with a reason that it must have chosen, or by `terminate_child/3`. Any other exit is a
+  # *hit*, and the child starts from the record unless its side restarts it.
   #
   # A restarted process is watched from the mover's next plan on. If the child has gone by then,
   # the exit of its predecessor counts.
@@ -16,14 +15,8 @@ defmodule Holt.FromHorde.Witness do
   # The witness never blocks, and it outlasts the mover in a stop. So it also withdraws that mover.
   use GenServer
 
-  alias Holt.FromHorde.{Board, Instance, Record, Side, Survey}
+  alias Holt.FromHorde.{Board, Instance, Record, Side}
 
-  # How long after a stop its exit may still be spreading.
-  @spread_ms 2_000
-  # How often a slow stop looks for new dependents.
-  @look_ms 100
-  # A child that always ends right after its start must not be started for ever.
-  @young_starts_max 3
   # The entry of a landed child may come later than the request to watch it.
   @keep_ms 10_000
 
@@ -33,17 +26,28 @@ defmodule Holt.FromHorde.Witness do
   @spec start_link(Instance.t()) :: GenServer.on_start()
   def start_link(instance), do: GenServer.start_link(__MODULE__, instance, name: instance.witness)
 
-  @doc "Watches the process of an entry, on its node."
-  @spec watch(Instance.t(), Record.key(), Record.entry(), restarted? :: boolean()) :: :ok
-  def watch(_instance, _key, %{pid: nil}, _restarted?), do: :ok
+  @doc """
+  Watches the process of an entry, on its node. If it has exited already, a *successor* of another
+  process counts as hit: it may have attached itself to one that was about to exit.
+  """
+  @spec watch(Instance.t(), Record.key(), Record.entry(), successor? :: boolean()) :: :ok
+  def watch(_instance, _key, %{pid: nil}, _successor?), do: :ok
 
-  def watch(instance, key, %{pid: pid} = entry, restarted?) do
-    restart = Map.get(entry.spec, :restart, :permanent)
-    exposed? = restarted? and entry.starts <= @young_starts_max
-    GenServer.cast({instance.witness, node(pid)}, {:watch, pid, key, restart, exposed?})
+  def watch(instance, key, %{pid: pid} = entry, successor?) do
+    watched = %{
+      key: key,
+      restart: Map.get(entry.spec, :restart, :permanent),
+      successor?: successor?
+    }
+
+    GenServer.cast({instance.witness, node(pid)}, {:watch, pid, watched})
   end
 
-  @doc "Returns the processes that a move has taken down."
+  @doc "Sets the time until which exits may be spreading. `clear/1` resets it to `:infinity`."
+  @spec spread_until(Instance.t(), integer() | :infinity) :: :ok
+  def spread_until(instance, time), do: GenServer.cast(instance.witness, {:spread_until, time})
+
+  @doc "Returns the processes that a move may have taken down."
   @spec hit(Instance.t()) :: MapSet.t(pid())
   def hit(instance), do: GenServer.call(instance.witness, :hit, :infinity)
 
@@ -53,70 +57,11 @@ defmodule Holt.FromHorde.Witness do
   @spec clear(Instance.t()) :: :ok
   def clear(instance), do: GenServer.cast(instance.witness, :clear)
 
-  @doc """
-  Exposes the children that depend on a process which is about to be stopped, and goes on with that
-  until the process has exited or the calling job has.
-  """
-  @spec expose(pid(), job :: pid()) :: :ok
-  def expose(pid, job) do
-    spread(dependents(pid))
-
-    spawn(fn ->
-      Enum.each([pid, job], &Process.monitor/1)
-      keep_exposing(pid)
-    end)
-
-    :ok
-  end
-
-  defp keep_exposing(pid) do
-    receive do
-      {:DOWN, _monitor, :process, _pid, _reason} -> :ok
-    after
-      @look_ms ->
-        spread(dependents(pid))
-        keep_exposing(pid)
-    end
-  end
-
-  defp spread(pids, seen \\ MapSet.new())
-  defp spread([], _seen), do: :ok
-
-  defp spread(pids, seen) do
-    seen = Enum.into(pids, seen)
-
-    further =
-      for {node, pids} <- Enum.group_by(pids, &node/1),
-          {_node, dependents} <- Survey.ask([node], {__MODULE__, :expose_here, [pids]}),
-          pid <- dependents,
-          pid not in seen,
-          uniq: true,
-          do: pid
-
-    spread(further, seen)
-  end
-
-  @doc "Exposes those of these local processes that are children, and returns their dependents."
-  @spec expose_here([pid()]) :: [pid()]
-  def expose_here(pids) do
-    for instance <- Instance.all(:supervisor),
-        pid <- Side.attempt([], fn -> GenServer.call(instance.witness, {:expose, pids}) end),
-        dependent <- dependents(pid),
-        do: dependent
-  end
-
-  defp dependents(pid) do
-    for {_item, others} <- Process.info(pid, [:links, :monitored_by]) || [],
-        other <- others,
-        is_pid(other),
-        do: other
-  end
-
   @doc "Runs the user's termination of a child, and takes that child out of the record."
   @spec terminate_child(Instance.t(), pid(), (() -> result)) :: result when result: term()
   def terminate_child(instance, pid, terminate) do
     ask = &Side.attempt(nil, fn -> GenServer.call({instance.witness, node(pid)}, {&1, pid}) end)
-    key = if ask.(:may_follow_hit?), do: find_key(instance, pid)
+    key = if ask.(:unwatched?), do: find_key(instance, pid)
 
     with :ok <- terminate.() do
       if key, do: Board.discard(instance, key)
@@ -133,12 +78,13 @@ defmodule Holt.FromHorde.Witness do
   end
 
   @doc "Returns the fate of a process that has exited. It is pure."
-  @spec judge(reason :: term(), restart :: atom(), exposed? :: boolean()) :: fate()
-  def judge(:noproc, _restart, false), do: :unknown
-  def judge({:shutdown, :process_redistribution}, _restart, _exposed?), do: :hit
+  @spec judge(reason :: term(), watched, spreading? :: boolean()) :: fate()
+        when watched: %{:restart => atom(), :successor? => boolean(), atom() => term()}
+  def judge(:noproc, %{successor?: false}, _spreading?), do: :unknown
+  def judge({:shutdown, :process_redistribution}, _watched, _spreading?), do: :hit
 
-  def judge(reason, restart, exposed?) do
-    case {cause(reason, exposed?), restart} do
+  def judge(reason, %{restart: restart}, spreading?) do
+    case {cause(reason, spreading?), restart} do
       {:own_choice, :permanent} -> {:crashed, reason}
       {:own_choice, _} -> :ended
       {:move, :temporary} -> {:crashed, reason}
@@ -147,9 +93,9 @@ defmodule Holt.FromHorde.Witness do
     end
   end
 
-  defp cause({_reason, {_module, :call, arguments}}, _exposed?) when is_list(arguments), do: :move
-  defp cause(:normal, _exposed?), do: :own_choice
-  defp cause({:shutdown, _}, _exposed?), do: :own_choice
+  defp cause({_reason, {_module, :call, args}}, _spreading?) when is_list(args), do: :move
+  defp cause(:normal, _spreading?), do: :own_choice
+  defp cause({:shutdown, _}, _spreading?), do: :own_choice
   defp cause(_reason, true), do: :move
   # `:shutdown` is among these, since it is also the signal of a Horde that is going down.
   defp cause(_reason, false), do: :other
@@ -157,28 +103,28 @@ defmodule Holt.FromHorde.Witness do
   @impl true
   def init(instance) do
     Process.flag(:trap_exit, true)
-    {:ok, %{instance: instance, living: %{}, exited: %{}}}
+    {:ok, %{instance: instance, living: %{}, exited: %{}, spread_until: :infinity}}
   end
 
   @impl true
-  def handle_cast({:watch, pid, key, restart, exposed?}, state) do
+  def handle_cast({:watch, pid, watched}, state) do
     case state do
       %{living: %{^pid => _}} ->
-        {:noreply, put_in(state.living[pid].key, key)}
+        {:noreply, put_in(state.living[pid].key, watched.key)}
 
       %{exited: %{^pid => _}} ->
-        {:noreply, put_in(state.exited[pid].key, key)}
+        {:noreply, put_in(state.exited[pid].key, watched.key)}
 
       %{} ->
-        until = if exposed?, do: now() + @spread_ms, else: now()
-        watched = %{key: key, restart: restart, exposed_until: until, looked_at: nil}
         {:noreply, put_in(state.living[pid], Map.put(watched, :monitor, Process.monitor(pid)))}
     end
   end
 
+  def handle_cast({:spread_until, time}, state), do: {:noreply, %{state | spread_until: time}}
+
   def handle_cast(:clear, state) do
     for {_pid, watched} <- state.living, do: Process.demonitor(watched.monitor, [:flush])
-    {:noreply, %{state | living: %{}, exited: %{}}}
+    {:noreply, %{state | living: %{}, exited: %{}, spread_until: :infinity}}
   end
 
   @impl true
@@ -192,29 +138,17 @@ defmodule Holt.FromHorde.Witness do
     {:reply, hit, %{state | exited: exited}}
   end
 
+  # The child was in backoff, so its last process was never watched.
+  def handle_call({:fate, nil}, _from, state),
+    do: {:reply, if(spreading?(state), do: :hit, else: :unknown), state}
+
   def handle_call({:fate, pid}, _from, state) do
     fate = if state.living[pid], do: :running, else: state.exited[pid][:fate] || :unknown
     {:reply, fate, state}
   end
 
-  # A process that has just been looked at is left out, so that hubs cost little.
-  def handle_call({:expose, pids}, _from, state) do
-    now = now()
-
-    fresh =
-      for pid <- pids,
-          %{looked_at: at} <- [state.living[pid]],
-          at == nil or now - at >= @look_ms,
-          do: pid
-
-    expose = &%{&1 | looked_at: now, exposed_until: now + @spread_ms}
-    {:reply, fresh, Enum.reduce(fresh, state, &update_in(&2.living[&1], expose))}
-  end
-
-  def handle_call({:may_follow_hit?, pid}, _from, state) do
-    unwatched? = not is_map_key(state.living, pid)
-    {:reply, unwatched? and Enum.any?(Map.values(state.exited), &(&1.fate == :hit)), state}
-  end
+  def handle_call({:unwatched?, pid}, _from, state),
+    do: {:reply, not is_map_key(state.living, pid), state}
 
   def handle_call({:terminated, pid}, _from, state) do
     case state.living[pid] || state.exited[pid] do
@@ -222,10 +156,9 @@ defmodule Holt.FromHorde.Witness do
         {:reply, :ok, state}
 
       %{key: key} ->
-        # holt confirms both of two concurrent stops, so a job may be about to start the child.
-        if match?(%{phase: :moving}, Record.get(state.instance, key)),
-          do: Board.discard(state.instance, key)
-
+        # The mover may have taken the exit for a hit. And holt confirms both of two concurrent
+        # stops, so a job may be about to start the child.
+        Board.discard(state.instance, key)
         {:reply, :ok, exited(state, pid, key, :ended)}
     end
   end
@@ -233,8 +166,8 @@ defmodule Holt.FromHorde.Witness do
   @impl true
   def handle_info({:DOWN, _monitor, :process, pid, reason}, state)
       when is_map_key(state.living, pid) do
-    %{key: key, restart: restart, exposed_until: until} = state.living[pid]
-    {:noreply, exited(state, pid, key, judge(reason, restart, now() < until))}
+    watched = state.living[pid]
+    {:noreply, exited(state, pid, watched.key, judge(reason, watched, spreading?(state)))}
   end
 
   def handle_info(_message, state), do: {:noreply, state}
@@ -258,5 +191,6 @@ defmodule Holt.FromHorde.Witness do
 
   def terminate(_crash, _state), do: :ok
 
+  defp spreading?(state), do: now() < state.spread_until
   defp now, do: System.monotonic_time(:millisecond)
 end

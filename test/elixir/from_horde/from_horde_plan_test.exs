@@ -7,7 +7,7 @@ defmodule Holt.FromHordePlanTest do
   # child twice or not at all.
   use ExUnit.Case, async: true
 
-  alias Holt.FromHorde.{Pace, Plan, Record, Recovery, Side, Witness}
+  alias Holt.FromHorde.{Pace, Plan, Record, Recovery, Side, Switch, Witness}
 
   @sole Enum.to_list(1..9)
   @twins [:twin, :twin, :twin]
@@ -59,12 +59,24 @@ defmodule Holt.FromHordePlanTest do
 
   test "only an exit that a move may have caused brings a child back" do
     call = {:shutdown, {GenServer, :call, [:callee, :request, 5_000]}}
-    assert Witness.judge(call, :transient, false) == :hit
-    assert Witness.judge(:shutdown, :transient, true) == :hit
-    assert Witness.judge(:shutdown, :transient, false) == {:crashed, :shutdown}
-    assert Witness.judge(:normal, :transient, true) == :ended
-    assert Witness.judge({:shutdown, :idle}, :temporary, true) == :ended
-    assert Witness.judge(call, :temporary, true) == {:crashed, call}
+    judge = &Witness.judge(&1, %{restart: &2, successor?: true}, &3)
+    assert judge.(call, :transient, false) == :hit
+    assert judge.(:shutdown, :transient, true) == :hit
+    assert judge.(:shutdown, :transient, false) == {:crashed, :shutdown}
+    assert judge.(:normal, :transient, true) == :ended
+    assert judge.({:shutdown, :idle}, :temporary, true) == :ended
+    assert judge.(call, :temporary, true) == {:crashed, call}
+    assert judge.(:noproc, :transient, true) == :hit
+    assert Witness.judge(:noproc, %{restart: :transient, successor?: false}, true) == :unknown
+  end
+
+  test "a switch without a timeout waits as long as it makes progress" do
+    wait = %{timeout: nil, least_left: 500, deadline: 60_000, ignored: []}
+    deadline = &Switch.extend(&1, %{left: &2, unreachable: &3}, 50_000).deadline
+    assert deadline.(wait, 499, []) == 110_000
+    assert deadline.(wait, 500, []) == 60_000
+    assert deadline.(wait, 300, [:silent]) == 60_000
+    assert deadline.(%{wait | timeout: 60_000}, 499, []) == 60_000
   end
 
   test "the pace rises while Horde keeps up, and drops when a replica does not" do

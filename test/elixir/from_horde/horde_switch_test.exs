@@ -97,7 +97,7 @@ defmodule Holt.HordeSwitchTest do
     assert Lab.alive([a]) == [{{:own, 1}, pid}]
   end
 
-  test "the record brings back no child that has ended, and the log names a temporary one" do
+  test "the record brings back no child that has ended" do
     keys = for(n <- 1..30, do: {:own, n}) ++ for(n <- 1..4, do: {:temporary, n})
     %{nodes: [a]} = hotel = start(FromHorde, count: 1, keys: keys)
     books = record_logs([a])
@@ -109,19 +109,89 @@ defmodule Holt.HordeSwitchTest do
     terminated = [Hotel.Rooms, pids[{:own, 1}]]
     assert Test.call(a, FromHorde.DynamicSupervisor, :terminate_child, terminated) == :ok
     :ok = Test.call(a, GenServer, :stop, [pids[{:own, 2}]])
+    :ok = Test.call(a, GenServer, :stop, [pids[{:own, 3}], {:shutdown, :done}])
     :ok = Test.call(a, GenServer, :stop, [pids[{:temporary, 1}]])
-    Test.call(a, Process, :exit, [pids[{:temporary, 2}], :kill])
-    for key <- [own: 3, own: 4], do: :ok = Test.call(a, GenServer, :stop, [pids[key], :shutdown])
 
     instance = Test.call(a, FromHorde.Instance, :get, [Hotel.Rooms])
-    await(fn -> map_size(Test.call(a, FromHorde.Record, :all, [instance])) == 28 end)
+    await(fn -> map_size(Test.call(a, FromHorde.Record, :all, [instance])) == 30 end)
     kill_horde(a)
     :ok = Test.call(a, :sys, :resume, [Hotel.Rooms.FromHorde.Stopper])
 
-    ended = [own: 1, own: 2, own: 3, own: 4, temporary: 1, temporary: 2]
-    switch(%{hotel | keys: keys -- ended}, :holt)
-    assert logged?(books, "the temporary child {:temporary, 2} (Hotel.Room.start_link/1)")
+    switch(%{hotel | keys: keys -- [own: 1, own: 2, own: 3, temporary: 1]}, :holt)
     refute logged?(books, "{:temporary, 1}")
+  end
+
+  test "the log names a temporary child that crashes while its move waits" do
+    %{nodes: [a]} = hotel = start(FromHorde, count: 1, keys: [temporary: 1])
+    books = record_logs([a])
+    [{_key, pid}] = Lab.alive([a])
+    stopper = Test.call(a, Process, :whereis, [Hotel.Rooms.FromHorde.Stopper])
+    :ok = Test.call(a, :sys, :suspend, [stopper])
+    assert {:error, {:unfinished, _}} = try_switch(a, to: :holt, timeout: 0)
+    await(fn -> Lab.notes(stopper) != [] end)
+
+    Test.call(a, Process, :exit, [pid, :kill])
+    :ok = Test.call(a, :sys, :resume, [stopper])
+    switch(%{hotel | keys: []}, :holt)
+    assert logged?(books, "the temporary child {:temporary, 1} (Hotel.Room.start_link/1)")
+  end
+
+  test "a node's stop during a switch ends no child that follows one of its children" do
+    keys = for kind <- [:own, :monitor, :link], n <- 1..15, do: {kind, n}
+    %{nodes: [a, leaving] = nodes} = hotel = start(FromHorde, count: 2, keys: keys)
+
+    # No child moves, so only Horde's stop sends exit signals.
+    for node <- nodes, do: :ok = Test.call(node, :sys, :suspend, [Hotel.Rooms.FromHorde.Stopper])
+    assert {:error, {:unfinished, _}} = try_switch(a, to: :holt, timeout: 0)
+    :ok = Test.shutdown(leaving)
+    :ok = Test.call(a, :sys, :resume, [Hotel.Rooms.FromHorde.Stopper])
+    switch(%{hotel | nodes: [a]}, :holt)
+  end
+
+  test "a switch keeps a child that is slow to pass on the last exit" do
+    %{nodes: [a]} = hotel = start(FromHorde, count: 1, keys: [own: 1])
+    :ok = Test.call(a, :sys, :suspend, [Hotel.Rooms.FromHorde.Stopper])
+    assert {:error, {:unfinished, _}} = try_switch(a, to: :holt, timeout: 0)
+    {:ok, slow} = Test.call(a, Hotel, :start_child, [{:slow_link, 1}])
+    [last] = for {{:own, 1}, pid} <- Lab.alive([a]), do: pid
+    await(fn -> last in elem(Test.call(a, Process, :info, [slow, :links]), 1) end)
+
+    :ok = Test.call(a, :sys, :resume, [Hotel.Rooms.FromHorde.Stopper])
+    await(fn -> not Test.call(a, Process, :alive?, [slow]) end)
+    switch(%{hotel | keys: [own: 1, slow_link: 1]}, :holt)
+  end
+
+  test "a switch keeps the children on a node with only holt that follow a moved one" do
+    keys = for kind <- [:own, :monitor, :link], n <- 1..15, do: {kind, n}
+    %{nodes: [old]} = hotel = start(FromHorde, count: 1, keys: keys)
+    Lab.set(old, :pause_ms, 50)
+    new = add(hotel, Holt)
+    await(fn -> match?(%{in_charge: :holt, left: 0}, status(hotel)) end)
+    whole(%{hotel | nodes: [old, new]})
+  end
+
+  test "a switch finishes although children keep ending with shutdown, and these then stay ended" do
+    keys = for kind <- [:own, :brief], n <- 1..10, do: {kind, n}
+    %{nodes: [a]} = hotel = start(FromHorde, count: 1, keys: keys)
+    Lab.set(a, :brief_ms, 300)
+    switch(%{hotel | keys: Keyword.take(keys, [:own])}, :holt)
+  end
+
+  test "a node whose bridge has no record stands against a switch" do
+    %{nodes: [new, old]} = start(FromHorde, count: 2, keys: [])
+    instance = Test.call(new, FromHorde.Instance, :get, [Hotel.Rooms])
+    causes = fn -> Test.call(new, FromHorde.Survey, :local_findings, [:holt]).unsupported end
+
+    # A node that is starting lacks the record too, but it has the module.
+    for id <- [:movers, instance.record],
+        do: :ok = Test.call(old, Supervisor, :terminate_child, [instance.root, id])
+
+    await(fn -> Test.call(new, FromHorde.Record, :nodes, [instance]) == [new] end)
+    assert causes.() == []
+
+    true = Test.call(old, :code, :del_path, [:filename.dirname(:code.which(FromHorde))])
+    Test.call(old, :code, :delete, [FromHorde.Record])
+    assert causes.() == [{Hotel.Rooms, new, {:older_holt, [old]}}]
   end
 
   test "a node whose children are slow to stop loses none when it stops during a switch" do

@@ -132,7 +132,8 @@ defmodule Hotel.Room do
   A child. The settings `:pause_ms`, `:save_ms` and `:broken` slow it down, and fail its start.
 
   `{:monitor, n}` and `{:link, n}` exit with the reason of `{:own, n}`. Each `{:caller, n}` keeps
-  calling `{:own, 1}`, and exits if that fails.
+  calling `{:own, 1}`, and exits if that fails. `{:slow_link, n}` takes 3 s to follow its link.
+  `{:brief, n}` exits with `:shutdown` after the setting `:brief_ms`, if that is set at its start.
   """
   use GenServer, restart: :transient
 
@@ -153,16 +154,31 @@ defmodule Hotel.Room do
       {:stop, {:shutdown, :broken}}
     else
       Process.put(Lab, key)
-      if match?({kind, _} when kind in [:caller, :monitor, :link], key), do: send(self(), :attach)
+      begin(key)
       {:ok, {key, saved(key)}}
     end
   end
+
+  defp begin({kind, _}) when kind in [:caller, :monitor, :link, :slow_link],
+    do: send(self(), :attach)
+
+  defp begin({:brief, _}) do
+    ms = Application.get_env(:lab, :brief_ms)
+    if ms, do: Process.send_after(self(), :finish, ms)
+  end
+
+  defp begin(_key), do: nil
 
   @impl true
   def handle_call(:moves, _from, {_key, moves} = state), do: {:reply, moves, state}
 
   @impl true
   def handle_info({:EXIT, _, {:name_conflict, _, _, _}}, state), do: {:stop, :normal, state}
+
+  def handle_info({:EXIT, _, reason}, {{:slow_link, _}, _moves} = state),
+    do: Process.sleep(3_000) && {:stop, reason, state}
+
+  def handle_info(:finish, state), do: {:stop, :shutdown, state}
   def handle_info({:EXIT, _, reason}, state), do: {:stop, reason, state}
   def handle_info({:DOWN, _, _, _, reason}, state), do: {:stop, reason, state}
 
@@ -172,7 +188,7 @@ defmodule Hotel.Room do
       {_, nil} -> Process.send_after(self(), :attach, 20)
       {:caller, pid} -> send(self(), {:call, pid})
       {:monitor, pid} -> Process.monitor(pid)
-      {:link, pid} -> Process.link(pid)
+      {_link, pid} -> Process.link(pid)
     end
 
     {:noreply, state}
