@@ -1,0 +1,212 @@
+%% SPDX-License-Identifier: Apache-2.0
+%% @doc Plays the stops of random trees against holt_leave_plan, in simulated time.
+%%
+%% The tree stops its hosts last first.  Some are killed while their turn waits, some only begin
+%% the leave, and some have an instance in a child's tree, whose turn their leave waits for.
+-module(holt_leave_plan_tests).
+
+-include_lib("eunit/include/eunit.hrl").
+
+-define(SEEDS, 3000).
+-define(LEAD_MS, 500).
+
+-record(host, {
+    prepare_ms :: non_neg_integer(),
+    %% `stays': it has no peer.
+    leave_ms :: non_neg_integer() | stays,
+    turn :: waits | starts | is_killed,
+    has_nested :: boolean(),
+    pool :: 1..3
+}).
+
+-record(world, {
+    plan = holt_leave_plan:new(),
+    hosts :: #{pos_integer() => #host{}},
+    now = 0,
+    agenda = gb_sets:new(),
+    %% What has happened, the latest first.
+    log = [] :: [{Ms :: integer(), What :: term()}],
+    %% Lets a test take effects away, to show that a rule notices.
+    tamper :: fun((holt_leave_plan:effect()) -> [holt_leave_plan:effect()])
+}).
+
+no_seed_breaks_a_rule_test_() ->
+    {timeout, 120, fun() ->
+        Leaves = [play(Seed, fun(Effect) -> [Effect] end) || Seed <- lists:seq(1, ?SEEDS)],
+        ?assert(lists:sum(Leaves) > ?SEEDS)
+    end}.
+
+rules_notice_a_broken_plan_test_() ->
+    NoLead = fun
+        ({timer, _, Event}) -> [{timer, 0, Event}];
+        (Effect) -> [Effect]
+    end,
+    NoOverlap = fun(Effect) -> [Effect || element(1, Effect) =/= timer] end,
+    NoDebts = fun
+        ({reply, From, [_ | Others]}) -> [{reply, From, Others}];
+        (Effect) -> [Effect]
+    end,
+    Play = fun(Tamper) -> [play(Seed, Tamper) || Seed <- lists:seq(1, 100)] end,
+    [
+        ?_assertThrow({broken, Rule, _Seed}, Play(Tamper))
+     || {Rule, Tamper} <- [{order, NoLead}, {time, NoOverlap}, {debts, NoDebts}]
+    ].
+
+%% Returns how many hosts have left.
+play(Seed, Tamper) ->
+    rand:seed(exsss, Seed),
+    Ids = lists:seq(1, rand:uniform(10)),
+    HasPeers = rand:uniform(5) > 1,
+    Hosts = maps:from_list([{Id, host(HasPeers)} || Id <- Ids]),
+    Joined = lists:foldl(fun join/2, #world{hosts = Hosts, tamper = Tamper}, Ids),
+    Log = lists:reverse((run(later(0, {stop, length(Ids)}, Joined)))#world.log),
+    Rules = [
+        {ends, fun ends/2},
+        {order, fun keeps_order/2},
+        {time, fun is_in_time/2},
+        {members, fun ends_no_member_early/2},
+        {debts, fun settles_once/2}
+    ],
+    _ = [throw({broken, Rule, Seed}) || {Rule, Holds} <- Rules, not Holds(Log, Hosts)],
+    length([Id || {_, {began, Id}} <- Log]).
+
+host(HasPeers) ->
+    #host{
+        prepare_ms = pick([0, 1, 1, 300, 5000]),
+        leave_ms = pick([stays | [Ms || HasPeers, Ms <- [0, 2, 499, 500, 700, 7000]]]),
+        turn = pick([waits, waits, waits, starts, is_killed]),
+        has_nested = rand:uniform(6) =:= 1,
+        pool = rand:uniform(3)
+    }.
+
+pick(List) ->
+    lists:nth(rand:uniform(length(List)), List).
+
+%% A host that has stopped long before leaves no trace.
+join(Id, #world{hosts = Hosts} = World) ->
+    Pool = (map_get(Id, Hosts))#host.pool,
+    Former = [{joined, -Id}, {shares, -Id, Pool}, {exited, -Id}],
+    lists:foldl(fun step/2, World, Former ++ [{joined, Id}, {shares, Id, Pool}]).
+
+%%--------------------------------------------------------------------
+%% The world
+
+run(#world{agenda = Agenda} = World) ->
+    case gb_sets:is_empty(Agenda) of
+        true ->
+            World;
+        false ->
+            {{At, _Tie, Action}, Rest} = gb_sets:take_smallest(Agenda),
+            run(act(Action, World#world{now = At, agenda = Rest}))
+    end.
+
+later(Ms, Action, #world{now = Now, agenda = Agenda} = World) ->
+    World#world{agenda = gb_sets:add({Now + Ms, rand:uniform(), Action}, Agenda)}.
+
+note(What, #world{now = Now, log = Log} = World) ->
+    World#world{log = [{Now, What} | Log]}.
+
+has(What, #world{log = Log}) ->
+    lists:keymember(What, 2, Log).
+
+%% The tree's first child is a registry, whose turn always waits.
+act({stop, 0}, World) ->
+    step({turn, registry, {turn, 0}}, World);
+act({stop, Id}, #world{hosts = Hosts} = World) ->
+    case (map_get(Id, Hosts))#host.turn of
+        waits -> step({turn, Id, {turn, Id}}, World);
+        starts -> exit_host(Id, step(start, World));
+        is_killed -> later(pick([1, 600]), {kill, Id}, step({turn, Id, {turn, Id}}, World))
+    end;
+act({kill, Id}, World) ->
+    case has({exited, Id}, World) of
+        true -> World;
+        false -> exit_host(Id, World)
+    end;
+act({done, Id}, #world{hosts = Hosts} = World) ->
+    case (map_get(Id, Hosts))#host.has_nested of
+        true -> step({turn, {nested, Id}, {nested, Id}}, World);
+        false -> act({left, Id}, World)
+    end;
+act({left, Id}, World) ->
+    step({left, Id}, note({left, Id}, World));
+act({resume, 0}, World) ->
+    step(node_ends, note({resumed, 0}, World));
+act({resume, Id}, World) ->
+    case has({exited, Id}, World) of
+        true -> World;
+        false -> exit_host(Id, step({lingers, {member, Id}}, note({resumed, Id}, World)))
+    end;
+act({event, Event}, World) ->
+    step(Event, World).
+
+exit_host(Id, #world{hosts = Hosts} = World) ->
+    Settled = step({settles, Id, (map_get(Id, Hosts))#host.pool, [Id], {settle, Id}}, World),
+    act({stop, Id - 1}, step({exited, Id}, note({exited, Id}, Settled))).
+
+step(Event, #world{plan = Plan, tamper = Tamper} = World) ->
+    {Next, Effects} = holt_leave_plan:step(Event, Plan),
+    lists:foldl(fun effect/2, World#world{plan = Next}, lists:flatmap(Tamper, Effects)).
+
+effect({prepare, Id}, #world{hosts = Hosts} = World) ->
+    case map_get(Id, Hosts) of
+        #host{leave_ms = stays, prepare_ms = Ms} -> later(Ms, {event, {left, Id}}, World);
+        #host{prepare_ms = Ms} -> later(Ms, {event, {prepared, Id}}, World)
+    end;
+effect({leave, Id}, #world{hosts = Hosts} = World) ->
+    later((map_get(Id, Hosts))#host.leave_ms, {done, Id}, note({began, Id}, World));
+effect({timer, Ms, Event}, World) ->
+    later(Ms, {event, Event}, World);
+effect({reply, {turn, Id}, ok}, World) ->
+    later(0, {resume, Id}, World);
+effect({reply, {nested, Id}, ok}, World) ->
+    later(0, {left, Id}, World);
+effect({reply, {settle, Id}, Debts}, World) ->
+    note({settled, Id, Debts}, World);
+effect({end_members, Members}, World) ->
+    note({ended, Members}, World).
+
+%%--------------------------------------------------------------------
+%% The rules
+
+ends(Log, _Hosts) ->
+    length([Members || {_, {ended, Members}} <- Log]) =:= 1.
+
+movers(Hosts) ->
+    lists:sort([Id || {Id, #host{leave_ms = Ms}} <- maps:to_list(Hosts), Ms =/= stays]).
+
+time_of(What, Log) ->
+    element(1, lists:keyfind(What, 2, Log)).
+
+%% Each host leaves once, after the later one is done or has had its lead.
+keeps_order(Log, Hosts) ->
+    Begun = [Id || {_, {began, Id}} <- Log],
+    Follows = fun({Later, Id}) ->
+        Free = min(time_of({began, Later}, Log) + ?LEAD_MS, time_of({left, Later}, Log)),
+        time_of({began, Id}, Log) >= Free
+    end,
+    Pairs = [{Later, Id} || Later <- Begun, Id <- Begun, Id < Later],
+    Begun =:= lists:reverse(movers(Hosts)) andalso lists:all(Follows, Pairs).
+
+%% The waits for peers count once, and so does the slowest host.  Each other costs at most a lead.
+is_in_time(Log, Hosts) ->
+    Prepare = lists:max([Ms || #host{prepare_ms = Ms} <- maps:values(Hosts)]),
+    Times = [(map_get(Id, Hosts))#host.leave_ms || Id <- movers(Hosts)],
+    [Slowest | Others] = lists:reverse(lists:sort([0 | Times])),
+    Leads = lists:sum([min(Ms, ?LEAD_MS) || Ms <- Others]),
+    time_of({resumed, 0}, Log) =< Prepare + Slowest + Leads.
+
+%% No turn that has waited ends a host, and the node no member, while work could still move.
+ends_no_member_early(Log, Hosts) ->
+    LeftAt = lists:max([0 | [time_of({left, Id}, Log) || Id <- movers(Hosts)]]),
+    Resumed = [{At, Id} || {At, {resumed, Id}} <- Log],
+    [Members] = [Ended || {_, {ended, Ended}} <- Log],
+    lists:all(fun({At, _}) -> At >= LeftAt end, Resumed) andalso
+        lists:sort(Members) =:= lists:sort([{member, Id} || {_, Id} <- Resumed, Id > 0]).
+
+%% The first host of a pool in the tree stops last, while the pool still runs, and gets each debt.
+settles_once(Log, Hosts) ->
+    PoolOf = fun(Id) -> (map_get(Id, Hosts))#host.pool end,
+    Pools = maps:values(maps:groups_from_list(PoolOf, lists:sort(maps:keys(Hosts)))),
+    Settled = [{Id, lists:sort(Debts)} || {_, {settled, Id, [_ | _] = Debts}} <- Log],
+    lists:sort(Settled) =:= lists:sort([{hd(Ids), Ids} || Ids <- Pools]).
