@@ -275,7 +275,8 @@ under_way_if(false, Otherwise) -> Otherwise.
 -spec has_late_casts(holt_target:target(), Program :: pid()) -> boolean().
 has_late_casts({Kind, Address} = Target, Program) ->
     holt_backlog:standing(Target, Program) =:= behind andalso
-        (holt_entity_drain:has_begun(Kind:instance(Address)) orelse holt_node_stop:is_stopping()).
+        (holt_entity_leave:has_had_turn(Kind:instance(Address)) orelse
+            holt_node_stop:is_stopping()).
 
 %% @doc Waits for those casts.  The daemon turns to another member once this one has left.  Until
 %% then the casts go one by one, so that none is left here for the next ones to overtake.

@@ -1,6 +1,8 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Delivers the casts of an Elixir script that ends, and stops its entities that have tasks.
+%% A script with peers also leaves its cluster, as a node that stops does.
+%%
 %% `elixir', `mix' and a release's `eval' halt the VM without stopping any application, but first
 %% run the hooks of `System.at_exit/1'.
 -module(holt_script_exit).
@@ -44,17 +46,41 @@ run(_Status) ->
     HadCasts = lists:any(fun has_casts/1, ?KINDS),
     ok = await_casts(),
     HadTasks = stop_tasks(),
-    case HadCasts orelse HadTasks of
-        true -> ok = empty_outbox();
+    case has_peers() of
+        true -> ok = leave();
+        false when HadCasts; HadTasks -> ok = empty_outbox();
         false -> ok
     end,
     %% A cast to a running process is not queued, but may still be in its connection's buffer.
     holt_goodbye:await_sent(lists:filter(fun holt_gate:has_gate/1, nodes())).
 
+-spec has_peers() -> boolean().
+has_peers() ->
+    HasPeers = fun(Name) -> holt_view:nodes(holt_view:present(Name)) -- [node()] =/= [] end,
+    is_pid(whereis(holt_sup)) andalso lists:any(HasPeers, instances()).
+
+%% The halt would be a crash for the work that the cluster has placed here.  The user's tree still
+%% runs, and would restart an instance that stopped.  So each only says its goodbye.
+-spec leave() -> ok.
+leave() ->
+    ok = holt_leave:run(),
+    ok = holt_app:evacuate(),
+    ok = empty_outbox(),
+    End = fun(Name) ->
+        ok = holt_causal:flush(Name, stop),
+        holt_replica:say_goodbye(Name)
+    end,
+    _ = holt_parallel:map(End, instances(), holt_deadline:timeout_ms(infinity)),
+    flush_log().
+
+-spec instances() -> [atom()].
+instances() ->
+    [Name || {Name, _OrphanMs} <- holt_nif:instances()].
+
 %% A test may have left casts to an instance that it has stopped.  Those are not waited for.
 -spec await_casts() -> ok.
 await_casts() ->
-    case [Name || {Name, _OrphanMs} <- holt_nif:instances(), has_casts(Name)] of
+    case lists:filter(fun has_casts/1, instances()) of
         [] -> ok;
         [_ | _] -> await_deliveries()
     end.
@@ -111,7 +137,7 @@ has_casts(Scope) ->
 
 -spec await_deliveries() -> ok.
 await_deliveries() ->
-    Await = fun(Kind) -> holt_outbox_drain:await(Kind, last) end,
+    Await = fun(Kind) -> holt_outbox:await(Kind, last) end,
     _ = holt_parallel:map(Await, ?KINDS, holt_deadline:timeout_ms(infinity)),
     ok.
 

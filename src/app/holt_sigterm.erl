@@ -1,14 +1,17 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Hands over the processes of the default instance on SIGTERM, before any application stops.
+%% @doc Hands over the processes of the default instance before any application stops.  It would
+%% otherwise stop after the user's application, which its processes may need.
 %%
-%% This handler of `erl_signal_server' runs before OTP's own, which calls `init:stop/0'.  The
-%% default instance would otherwise stop after the user's application, which its processes may need.
+%% This handler of `erl_signal_server' runs before OTP's own, which calls `init:stop/0'.  A stop
+%% without a signal runs the kernel's `shutdown_func', in the application controller.
 -module(holt_sigterm).
 
 -behaviour(gen_event).
 
 -export([install/0, uninstall/0]).
+%% For the application controller
+-export([before_stop/1]).
 -export([init/1, handle_event/2, handle_call/2]).
 
 -spec install() -> ok.
@@ -17,7 +20,24 @@ install() ->
         whereis(erl_signal_server) =:= undefined orelse
             lists:member(?MODULE, gen_event:which_handlers(erl_signal_server)) orelse
             gen_event:add_handler(erl_signal_server, ?MODULE, []),
-    ok.
+    %% The setting is never undone, as the controller does not answer while holt stops.
+    case application:get_env(kernel, shutdown_func, none) of
+        {?MODULE, before_stop} ->
+            ok;
+        OfUser ->
+            ok = persistent_term:put(?MODULE, OfUser),
+            application:set_env(kernel, shutdown_func, {?MODULE, before_stop})
+    end.
+
+%% @private
+%% The user's own function comes second, as it does after SIGTERM.
+-spec before_stop(Reason :: term()) -> term().
+before_stop(Reason) ->
+    _ = is_pid(whereis(holt_sup)) andalso begin_stop(),
+    case persistent_term:get(?MODULE, none) of
+        {Module, Function} -> Module:Function(Reason);
+        _None -> ok
+    end.
 
 %% @doc Removes the handler.  It does not wait, as the server may be handling a signal.  It sends a
 %% request, because an event would reach the other handlers too.
@@ -39,21 +59,28 @@ init([]) ->
 %% @private
 -spec handle_event(term(), []) -> {ok, []}.
 handle_event(sigterm, []) ->
+    {begin_stop(), []};
+handle_event(_Signal, []) ->
+    {ok, []}.
+
+-spec begin_stop() -> ok.
+begin_stop() ->
     ok = holt_node_stop:note_request(),
     %% The log handlers of other applications stop before holt does.
     ok = holt_log_merge:flush(),
-    case {application:get_env(holt, drain_on_sigterm, true), holt_parts:settings(holt_default)} of
-        {true, #{supervisor := Supervisor}} -> {hand_over(Supervisor), []};
-        _ -> {ok, []}
-    end;
-handle_event(_Signal, []) ->
-    {ok, []}.
+    case holt_parts:settings(holt_default) of
+        #{supervisor := Supervisor} -> hand_over(Supervisor);
+        {invalid, _} -> ok
+    end.
 
 %% OTP's handler stops the node as soon as this one returns, so this one has to wait.  A signal that
 %% halts the node ends the wait, and is put back for the handlers to act on.
 -spec hand_over(Supervisor :: atom()) -> ok.
 hand_over(Supervisor) ->
-    {_, Monitor} = spawn_monitor(holt_scheduler, hand_over, [Supervisor, sigterm]),
+    {_, Monitor} = spawn_monitor(fun() ->
+        holt_supervisor_leave:prepare_to_leave(Supervisor) andalso
+            holt_supervisor_leave:leave(Supervisor)
+    end),
     receive
         {'DOWN', Monitor, process, _, _} ->
             ok;

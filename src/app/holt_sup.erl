@@ -53,8 +53,9 @@ init(Sources) ->
     Janitor = #{id => holt_janitor, start => {holt_janitor, start_link, [holt_instance]}},
     Discovery = holt_discovery_sup:child_specs(Sources),
     Default = [holt_names:child_spec(All) || {ok, All} <- [holt_names_options:of_default()]],
-    Casts = [holt_outbox, holt_cast_forwarder],
-    Servers = [holt_gate_server, holt_search_slots] ++ Casts ++ [holt_pid_index, holt_relay],
+    %% The members that linger end with holt_leave, and serve the relay and the outbox until then.
+    Members = [holt_gate_server, holt_search_slots, holt_leave],
+    Servers = Members ++ [holt_outbox, holt_pid_index, holt_relay],
     Requests = [#{id => M, start => {M, start_link, []}, shutdown => shutdown(M)} || M <- Servers],
     Publishers = holt_publisher:child_specs(),
     Upkeep = [
@@ -70,7 +71,7 @@ init(Sources) ->
 %% Each step of the outbox's stop has a limit of its own.  A kill would lose casts without a word.
 -spec shutdown(Server :: module()) -> timeout().
 shutdown(holt_outbox) -> infinity;
-shutdown(holt_cast_forwarder) -> infinity;
+shutdown(holt_leave) -> infinity;
 shutdown(_Server) -> 30000.
 
 -spec recover_from_pause() -> ok.

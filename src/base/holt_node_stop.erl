@@ -3,35 +3,14 @@
 %% @doc Knows whether this node is stopping.  The stop of one instance or application is not a stop
 %% of the node.
 %%
-%% A stop takes these steps:
-%%
-%% ```
-%%   1. SIGTERM: the default instance hands its processes over       holt_sigterm
-%%   2. init:stop/0: the user's trees stop, last child first
-%%        a supervisor moves its children                            holt_scheduler
-%%        a singleton stops its child, and releases its lease        holt_singleton_lease
-%%        an entity type delivers its queued casts,                  holt_entity_drain
-%%          passivates its entities,                                 holt_entity_eviction
-%%          and gives up its lease and its signature                 holt_entity_host
-%%        each instance flushes its writes, and says goodbye         holt_instance
-%%   3. the holt application stops
-%%        the instances that still run hand over, and pause          holt_app
-%%        the requests of C programs are answered                    holt_relay
-%%        the casts that are left go to another node                 holt_outbox
-%% '''
-%%
-%% The waits of step 2 overlap where the order allows it: see {@link holt_entity_overlap},
-%% {@link holt_singleton_releases} and {@link holt_goodbye}.  After 10 s a stop is <em>slow</em>.
-%% Then {@link holt_slow_stop} logs its cause, and {@link holt_cast_forwarder} passes casts on.
-%%
-%% An Elixir script halts its VM without these steps.  {@link holt_script_exit} then delivers its
-%% casts, passivates the entities that have tasks, and takes the last step.
+%% {@link holt_leave} owns the stop.  After 10 s a stop is <em>slow</em>, and {@link holt_slow_stop}
+%% logs its cause.
 -module(holt_node_stop).
 
 -export([phase/0, has_booted/0, is_stopping/0, is_requested/0, began_ms/0, note_request/0]).
--export([slow_ms/0, send_when_slow/1]).
+-export([deadline/2, has_passed/1, slow_ms/0]).
 
-%% A stop that takes so long logs its cause, and sends its waiting casts through another member.
+%% A stop that takes so long logs its cause.
 -define(SLOW_MS, 10000).
 
 -spec phase() -> booting | running | stopping.
@@ -52,12 +31,12 @@ phase() ->
 has_booted() ->
     element(2, init:get_status()) =:= started.
 
-%% @doc Returns whether step 2 has begun, after which every application stops.
+%% @doc Returns whether `init:stop/0' has begun, after which every application stops.
 -spec is_stopping() -> boolean().
 is_stopping() ->
     phase() =:= stopping.
 
-%% @doc Returns true from step 1 on.
+%% @doc Returns true from SIGTERM on.
 -spec is_requested() -> boolean().
 is_requested() ->
     is_stopping() orelse holt_node_facts:get(?MODULE) =/= none.
@@ -73,20 +52,25 @@ began_ms() ->
 %% @doc Notes that the node has been asked to stop.
 -spec note_request() -> ok.
 note_request() ->
-    IsNew = holt_node_facts:put_new(?MODULE, holt_deadline:now_ms()),
-    case IsNew andalso holt_node_facts:get({?MODULE, when_slow}) of
-        {Pid, Message} ->
-            _ = erlang:send_after(?SLOW_MS, Pid, Message),
-            ok;
-        _KnownOrUnwatched ->
-            ok
+    _IsNew = holt_node_facts:put_new(?MODULE, holt_deadline:now_ms()),
+    ok.
+
+%% @doc Returns the deadline of a wait that a stop takes only once.  The first caller begins it.
+-spec deadline(Wait :: atom(), Ms :: pos_integer()) -> holt_deadline:deadline().
+deadline(Wait, Ms) ->
+    New = holt_deadline:new(Ms),
+    _ = holt_node_facts:put_new({?MODULE, deadline, Wait}, New),
+    case holt_node_facts:get({?MODULE, deadline, Wait}) of
+        none -> New;
+        Deadline -> Deadline
     end.
+
+%% @doc Returns whether such a wait has begun, and its time is over.
+-spec has_passed(Wait :: atom()) -> boolean().
+has_passed(Wait) ->
+    Deadline = holt_node_facts:get({?MODULE, deadline, Wait}),
+    Deadline =/= none andalso holt_deadline:left(Deadline) =:= 0.
 
 -spec slow_ms() -> pos_integer().
 slow_ms() ->
     ?SLOW_MS.
-
-%% @doc Has the calling process get a message when a stop becomes slow.  Only one process may ask.
--spec send_when_slow(Message :: term()) -> ok.
-send_when_slow(Message) ->
-    holt_node_facts:put({?MODULE, when_slow}, {self(), Message}).

@@ -3,9 +3,9 @@
 %% @doc Passes the undelivered casts of a stopping node to another one.
 -module(holt_recast).
 
--export([pass_on/1, pass_to/2, queue/2, log_unknown/1]).
+-export([pass_on/1]).
 
--export_type([queue/0, queues/0]).
+-export_type([queue/0]).
 
 -include("core/holt_outbox.hrl").
 
@@ -25,62 +25,29 @@
 -define(PAUSED_MS, 8000).
 
 %% @doc Returns when other nodes have the casts.  Those that no node takes are logged as dropped.
-%% The oldest queue goes first.  A diverted one goes to its heir, behind its earlier casts.
--spec pass_on([{holt_target:target(), holt_cast_diversion:queue()}]) -> ok.
+%% The oldest queue goes first.
+-spec pass_on([{holt_target:target(), [#cast{}]}]) -> ok.
 pass_on(Queues) ->
-    Stopped = lists:map(fun stop/1, Queues),
-    ok = log_unknown([queue(Target, Casts) || {Target, _, {_, [_ | _] = Casts}} <- Stopped]),
     Unsent = lists:keysort(1, [
-        {Number, Route, queue(Target, Casts)}
-     || {Target, Route, {[#cast{number = Number} | _] = Casts, _}} <- Stopped
+        {Number, queue(Target, Casts)}
+     || {Target, [#cast{number = Number} | _] = Casts} <- Queues
     ]),
-    Way = fun({_, Route, {{Kind, Address}, _, _}}) -> {Route, Kind:instance(Address)} end,
-    Groups = maps:groups_from_list(Way, fun({_, _, Queue}) -> Queue end, Unsent),
+    InstanceOf = fun({_, {{Kind, Address}, _, _}}) -> Kind:instance(Address) end,
+    Groups = maps:groups_from_list(InstanceOf, fun({_, Queue}) -> Queue end, Unsent),
+    %% All casts have one sender on the other node, which keeps them in order.
+    Sender = self(),
     %% A peer that does not answer would otherwise cost its time for each instance.
     Tasks = [
-        spawn_monitor(fun() -> pass_on(Own, candidates(Heir, Instance, Own), Sender) end)
-     || {{{Heir, Sender}, Instance}, Own} <- maps:to_list(Groups)
+        spawn_monitor(fun() -> pass_on(Own, candidates(Instance, Own), Sender) end)
+     || {Instance, Own} <- maps:to_list(Groups)
     ],
     lists:foreach(fun await/1, Tasks).
 
--spec stop({holt_target:target(), holt_cast_diversion:queue()}) ->
-    {holt_target:target(), {pid() | none, pid()}, {Unsent :: [#cast{}], Unknown :: [#cast{}]}}.
-stop({Target, {_, Diversion} = Queue}) ->
-    {Heir, _} = Route = linked_route(holt_cast_diversion:route(Diversion)),
-    {Target, Route, holt_cast_diversion:stop(Heir =/= none, Queue)}.
-
--spec linked_route(holt_cast_diversion:route() | none) -> {Heir :: pid() | none, Sender :: pid()}.
-linked_route(none) ->
-    {none, self()};
-linked_route({Heir, _Sender} = Route) ->
-    case holt_remote:is_linked(node(Heir)) of
-        true -> Route;
-        false -> linked_route(none)
-    end.
-
-%% @doc Returns when an heir has the casts, or has gone.  There is no timeout, since a request that
-%% was given up could still arrive, after later casts.
--spec pass_to(holt_cast_diversion:route(), queues()) -> ok.
-pass_to(_Route, []) ->
-    ok;
-pass_to({Heir, Sender} = Route, Queues) ->
-    {Chunk, Rest} = chunk(Queues, ?CHUNK_BYTES, []),
-    try gen_server:call(Heir, {inherit, Chunk, Sender}, infinity) of
-        ok -> pass_to(Route, Rest)
-    catch
-        exit:{Reason, _CallWithCasts} -> drop(Queues, {outcome_unknown, Reason})
-    end.
-
-%% @doc Returns casts in the form in which they travel.
+%% Returns casts in the form in which they travel.
 -spec queue(holt_target:target(), [#cast{}, ...]) -> queue().
 queue(Target, Casts) ->
     Pairs = [{Message, Position} || #cast{message = Message, position = Position} <- Casts],
     {Target, ?QUEUE_BYTES + holt_cast_queue:bytes(Casts), Pairs}.
-
-%% @doc Logs casts that have gone to an heir, which can no longer say what became of them.
--spec log_unknown(queues()) -> ok.
-log_unknown(Queues) ->
-    drop(Queues, {outcome_unknown, nodedown}).
 
 -spec await({pid(), reference()}) -> ok.
 await({_Pid, Monitor}) ->
@@ -88,15 +55,13 @@ await({_Pid, Monitor}) ->
         {'DOWN', Monitor, process, _, _} -> ok
     end.
 
--spec candidates(Heir :: pid() | none, Instance :: atom(), queues()) -> [node()].
-candidates(none, Instance, [{{Kind, Address}, _, _} | _]) ->
+-spec candidates(Instance :: atom(), queues()) -> [node()].
+candidates(Instance, [{{Kind, Address}, _, _} | _]) ->
     Nodes = holt_elsewhere:await_nodes(Instance, holt_deadline:new(?PAUSED_MS)),
     case Nodes =:= [] andalso erlang:function_exported(Kind, successors, 1) of
         true -> Kind:successors(Address);
         false -> Nodes
-    end;
-candidates(Heir, _Instance, _Queues) ->
-    [node(Heir)].
+    end.
 
 %% A chunk that fails may have arrived, so it goes to no other node.
 -spec pass_on(queues(), [node()], Sender :: pid()) -> ok.

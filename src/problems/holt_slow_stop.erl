@@ -34,7 +34,11 @@ due_ms() ->
 look(Ms, DueMs) when Ms < DueMs ->
     ok;
 look(Ms, DueMs) ->
-    Children = [Child || Root <- roots(), Child <- last_awaited(Root, [])],
+    Children =
+        case holt_leave:awaited() of
+            [] -> [Child || Root <- roots(), Child <- last_awaited(Root, [])];
+            Hosts -> Hosts
+        end,
     Cause = cause(holt_node_stop:is_stopping(), Children),
     %% If the stop has just moved on, the next look finds the cause.
     case Children =:= [] orelse lists:any(fun erlang:is_process_alive/1, Children) of
@@ -68,7 +72,8 @@ queued_casts() ->
 cause(false, _Children) ->
     "the processes of the default instance to move, or for another handler of SIGTERM";
 cause(true, []) ->
-    "the prep_stop/1 or stop/1 of an application, such as holt's last handovers and writes";
+    "the processes of the default instance to move, or for the prep_stop/1 or stop/1 of an "
+    "application, such as holt's last handovers and writes";
 cause(true, Children) ->
     list(fun describe/1, Children).
 
@@ -114,9 +119,12 @@ linked(Pid) ->
 describe(Pid) ->
     case {proc_lib:translate_initial_call(Pid), types_beside(Pid)} of
         {{holt_entity_host, _, _}, [Type]} ->
-            ["the entities of ", holt_log:instance(Type), callbacks(Type)];
-        {{holt_entity_drain, _, _}, [Type]} ->
-            ["queued casts, before ", holt_log:instance(Type), " stops"];
+            entities(Type);
+        {{holt_entity_leave, _, _}, [Type]} ->
+            case holt_attributes:takes_children(holt_parts:supervisor(Type)) of
+                true -> ["queued casts, before ", holt_log:instance(Type), " stops"];
+                false -> entities(Type)
+            end;
         {{holt_outbox, _, _}, _} ->
             "another node to take the queued casts";
         {{holt_instance, _, _}, _} ->
@@ -137,6 +145,10 @@ types_beside(Pid) ->
      || #{name := Type, host := Host} <- holt_entity_config:hosted(),
         info(whereis(Host), parent) =:= info(Pid, parent)
     ].
+
+-spec entities(module()) -> unicode:chardata().
+entities(Type) ->
+    ["the entities of ", holt_log:instance(Type), callbacks(Type)].
 
 -spec callbacks(module()) -> unicode:chardata().
 callbacks(Type) ->

@@ -3,7 +3,7 @@ defmodule Meters do
   @moduledoc """
   Electricity meters, one process each, in an application written for Swarm.
 
-  The port changed the dependency and added `config/config.exs`, the alias and `prep_stop/1`.
+  The port changed the dependency and added `config/config.exs` and the alias.
   Run `mix test` here to try it on three nodes.
   """
   use Application
@@ -13,11 +13,6 @@ defmodule Meters do
   @impl true
   @spec start(Application.start_type(), term()) :: Supervisor.on_start()
   def start(_type, _arguments), do: DynamicSupervisor.start_link(name: Meters.Supervisor)
-
-  # New and optional: hands off the readings before the local supervisor stops the meters.
-  @impl true
-  @spec prep_stop(term()) :: :ok
-  def prep_stop(_state), do: Holt.drain()
 
   @spec install(String.t()) :: :ok | {:error, term()}
   def install(serial) do

@@ -178,7 +178,7 @@ go_on(false, Last, #sweep{config = #{store := Store}} = Sweep) ->
 if_allowed([], _Config) ->
     [];
 if_allowed(Rows, #{store := Store}) ->
-    case {holt_entity_overlap:has_begun(), holt_store_status:status(Store)} of
+    case {holt_entity_closing:has_begun(), holt_store_status:status(Store)} of
         {true, _} -> [];
         {_, {error, _}} -> [];
         _PassedOrUnchecked -> Rows

@@ -1,10 +1,11 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Decides how long an entity whose type stops waits for its deferred replies.  On a stopping
-%% node they may have had part of their time already ({@link holt_entity_overlap}).
+%% node they may have had part of their time already ({@link holt_entity_closing}).
 %%
 %% An entity that leaves <em>early</em>, before its type's turn, has the timer `leave' in place of
-%% `part'.  It still takes the calls that the stop may be waiting for, and each gets its full time.
+%% `part'.  Until that expires it takes the calls that the stop may be waiting for.  Those then get
+%% their full time.
 -module(holt_entity_allowance).
 
 -export([replies_ms/1, left_ms/2, overtime_ms/1, is_leaving/1, may_hold/2]).

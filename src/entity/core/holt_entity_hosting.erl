@@ -30,7 +30,7 @@
 %% After a synchronization has failed, the map may lack saves.  The member then joins anew, so the
 %% others take its entities until it has caught up.
 %%
-%% On a stopping node a member may `leave' before its turn ({@link holt_entity_overlap}).  It comes
+%% On a stopping node a member may `leave' before its turn ({@link holt_entity_leave}).  It comes
 %% back if no peer takes entities any more, since the processes that have yet to stop may need them.
 %% It also does so when it is asked to `stay', for an entity that may run on no other member.  That
 %% ends a standby too.

@@ -11,7 +11,7 @@
 
 -behaviour(gen_server).
 
--export([may_wake/1, note_due_row/1, note_task/1, review/1, release/1]).
+-export([may_wake/1, note_due_row/1, note_task/1, review/1, join/1, release/1]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(RELEASE_MS, 500).
@@ -78,26 +78,27 @@ review(#{features := #{claim := _}, sandbox := false} = Config) ->
 review(_Config) ->
     ok.
 
+%% @doc Notes that the calling host will call {@link release/1}.
+-spec join(config()) -> ok.
+join(#{features := #{claim := _}, sandbox := false, store := Store}) ->
+    holt_leave:share({?MODULE, holt_entity_store:leases(Store)});
+join(_Config) ->
+    ok.
+
 %% @doc Leaves the lease to the other members, or ends it if this is the last.
 %%
-%% When the VM stops, only the last type that holds a lease in the table waits, which keeps the pool
-%% running for the earlier releases too.  So the stop does not take a round trip per type.
+%% When the node stops, only the last type of the table waits.  The server answers it after the
+%% earlier releases, which keeps the pool running for those too.
 -spec release(config()) -> ok.
-release(Config) ->
-    case {is_held(Config), is_followed(Config)} of
-        {true, true} -> release_later(Config);
-        {true, false} -> call(release, Config, ?RELEASE_MS);
-        {false, _} -> ok
-    end.
-
--spec is_followed(config()) -> boolean().
-is_followed(#{name := Name, store := Store}) ->
-    Server = holt_entity_store:leases(Store),
-    WillWait = fun(#{name := Other, store := Its} = Config) ->
-        Other =/= Name andalso holt_entity_store:leases(Its) =:= Server andalso is_held(Config)
-    end,
-    holt_node_stop:is_stopping() andalso
-        lists:any(WillWait, holt_entity_config:hosted()).
+release(#{features := #{claim := _}, sandbox := false, name := Type, store := Store} = Config) ->
+    Own = [Type || is_held(Config)],
+    case {holt_leave:settle({?MODULE, holt_entity_store:leases(Store)}, Own), Own} of
+        {[_ | _], _} -> call(release, Config, ?RELEASE_MS);
+        {[], [_]} -> release_later(Config);
+        {[], []} -> ok
+    end;
+release(_Config) ->
+    ok.
 
 %% The members are read here, since the type may be gone when the server has its turn.  As in
 %% plan/2, a member without a quorum leaves the row alone.

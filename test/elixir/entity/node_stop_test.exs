@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.NodeStopTest do
-  @moduledoc "The waits of a node's stop overlap, and a slow stop loses no casts."
+  @moduledoc "The waits of a node's stop overlap, and its end passes its casts on."
   use ExUnit.Case
   alias Holt.Test
-  alias Lab.{Journal, Stopping}
+  alias Lab.{Journal, Pod, Stopping}
   alias Lab.Stopping.{Brake, First, Second, Third}
 
   @moduletag timeout: 180_000
@@ -93,21 +93,16 @@ defmodule Holt.NodeStopTest do
   end
 
   @tag :extended
-  test "during a turn, an entity that leaves early holds back a remote caller", context do
+  test "renewed long polls keep a leaving entity only for a while", context do
     %{a: a, b: b, book: book} = context
-    boot([a, b], for(type <- [Second, First], do: {type, handoff_ms: 120_000}), [First, Second])
-    assert Test.call(a, Second, :call, [1, :node]) == a
-    poll = keep_busy(context, Second, :defer)
-    handler = keep_busy(context, First, :hold)
-
+    boot([a, b], [Brake, First], [First])
+    keep_busy(context, First, :defer)
+    client = Lab.client(a, [:defer], {Stopping, :poll, [First]})
     stop(a)
-    Lab.await(fn -> {:terminated, Second, 1, :shutdown} in Lab.notes(book) end)
-    Test.call(a, Stopping, :note_returns, [[{:holt_entity_overlap, :holds, 3}]])
-    call = Task.async(fn -> Test.call(b, Second, :call, [:defer, :node, 50_000]) end)
-    Lab.await(fn -> Enum.count(returns(book, :holds), & &1) > 3 end)
-    go(poll)
-    assert Task.await(call, 60_000) == b
-    go(handler)
+    held(book, :brake)
+    assert {:terminated, First, :defer, :shutdown} in Lab.notes(book)
+    assert Lab.logs(book, "killed") == []
+    Test.call(a, :erlang, :exit, [client, :kill])
   end
 
   @tag :extended
@@ -154,7 +149,7 @@ defmodule Holt.NodeStopTest do
     stop(a)
     held(book, {Second, :slow})
     assert Test.call(a, Third, :call, [1, :node, 60_000]) == a
-    Test.call(a, Stopping, :note_returns, [[{:holt_entity_overlap, :holds, 3}]])
+    Test.call(a, Stopping, :note_returns, [[{:holt_entity_closing, :holds, 2}]])
     Test.call(a, :erlang, :spawn, [Stopping, :call, [Second, 2, :hold]])
     Lab.await(fn -> Enum.count(returns(book, :holds), & &1) > 3 end)
     assert all_held(book, {Second, 2}) == []
@@ -178,8 +173,8 @@ defmodule Holt.NodeStopTest do
     :ok = Test.call(a, Second, :cast, [:in_time, :hold])
     held(book, {Second, :in_time})
 
-    Lab.await(fn -> Test.call(a, :holt_outbox_drain, :is_over, []) end)
-    Test.call(a, Stopping, :note_returns, [[{:holt_entity_overlap, :holds, 3}]])
+    Lab.await(fn -> Test.call(a, :holt_outbox, :is_out_of_time, []) end)
+    Test.call(a, Stopping, :note_returns, [[{:holt_entity_closing, :holds, 2}]])
     :ok = Test.call(a, Second, :cast, [:late, :hold])
     Lab.await(fn -> Enum.count(returns(book, :holds), & &1) > 3 end)
     assert all_held(book, {Second, :late}) == []
@@ -195,7 +190,7 @@ defmodule Holt.NodeStopTest do
     Test.call(a, Stopping, :note_returns, [[{:holt_patience, :next, 3}]])
 
     stop(a)
-    Lab.await(fn -> Test.call(a, :holt_outbox_drain, :is_over, []) end)
+    Lab.await(fn -> Test.call(a, :holt_outbox, :is_out_of_time, []) end)
     held(book, :brake)
     # The handler was killed without a wait of its own.
     assert Enum.count(returns(book, :next), &(&1 != :timeout)) < 3
@@ -222,7 +217,7 @@ defmodule Holt.NodeStopTest do
     boot([a], [Brake, Third, Second, First], [First, Second, Third])
     :ok = Test.call(a, Third, :cast, [:hung, :hold])
     handler = held(book, {Third, :hung})
-    Test.call(a, Stopping, :note_returns, [[{:holt_outbox_drain, :step, 3}]])
+    Test.call(a, Stopping, :note_returns, [[{:holt_outbox, :patience, 0}]])
 
     stop(a)
     line = "waiting for the entities of Lab.Stopping.Third (in a callback: :hung)"
@@ -230,7 +225,7 @@ defmodule Holt.NodeStopTest do
     assert Lab.logs(book, "casts to entities: 1, the most for Lab.Stopping.Third :hung") != []
     go(handler)
     held(book, :brake)
-    assert Enum.count(returns(book, :step), &(&1 == :late)) == 1
+    assert [_deadline] = Enum.uniq(returns(book, :patience))
   end
 
   @tag :extended
@@ -247,71 +242,51 @@ defmodule Holt.NodeStopTest do
     1 = Test.call(a, :erlang, :trace_pattern, [examined, true, [:call_count]])
 
     stop(a)
-
-    for count <- [5, 10] do
-      await_queued(b, count)
-      go(sender)
-    end
-
+    brake = held(book, :brake)
+    go(sender)
+    held(book, {:cast, 10})
     Lab.await(fn -> Lab.logs(book, "waiting for process Lab.Stopping.Brake") != [] end)
     assert {:call_count, processes} = Test.call(a, :erlang, :trace_info, [examined, :call_count])
     assert processes in 1..20
-    Lab.await(fn -> Test.call(a, Lab.Delivery, :is_asleep, [sender]) end)
+    go(brake)
+    Lab.await(fn -> not Lab.running?(a) end)
     :ok = Test.call(b, :sys, :resume, [entity])
-    assert answer(book, Journal, 1) == Enum.to_list(1..10)
+    Lab.await(fn -> Test.call(b, Journal, :call, [1, :list]) == Enum.to_list(1..10) end)
   end
 
-  for release <- [:current, :holt_ct_release.previous()] do
-    @args if release == :current, do: [], else: :holt_ct_release.args(release)
-    @missing release != :current && :holt_ct_release.missing(release)
+  @previous :holt_ct_release.previous()
 
-    @tag extended: true, skip: @missing
-    test "casts that a #{release} heir returns go before the later ones", context do
-      %{a: a, book: book} = context
-      {heir, entity, sender} = divert_five(context, @args)
-      :ok = Test.call(a, :sys, :suspend, [:holt_cast_forwarder])
-      go(sender)
-      held(book, {:cast, 10})
-      stop_outbox(heir)
-      :ok = Test.call(a, :sys, :resume, [:holt_cast_forwarder])
-      assert read_journal(context, entity, sender) == Enum.to_list(1..10)
-      assert Lab.logs(book, "gave up") == []
-    end
-  end
+  @tag extended: true, skip: :holt_ct_release.missing(@previous)
+  test "a member lingers beside the previous release, which then deploys back", context do
+    %{a: a, b: b, book: book, cluster: cluster} = context
+    add_old = fn -> Test.add_node(cluster, args: :holt_ct_release.args(@previous)) end
+    start = fn node, tree -> :ok = Test.call(node, Lab.Boot, :start, [tree]) end
+    calls = &for(id <- 1..10, do: [Lab.Unique, id, &1, 60_000])
+    tally = &Enum.frequencies(Lab.all(&1, {:holt_supervisor, :call}, calls.(&2)))
+    start.(a, [Brake | Pod.tree()])
 
-  @tag :extended
-  test "later casts follow those that an heir has passed on", %{a: a, b: b} = context do
-    {heir, entity, sender} = divert_five(context, [])
-    :ok = Test.call(b, Lab.Boot, :start, [[{Journal, distribution: :local}]])
-    # An heir prefers a node that is not stopping.
+    for id <- 1..10,
+        do: Test.call(a, :holt_supervisor, :start_child, [Lab.Unique, Pod.child(id)])
+
+    start.(old = add_old.(), Pod.tree())
+    Lab.ready([a, old], Pod.instances())
+    assert tally.(old, {:add, :n}) == %{ok: 10}
+
     stop(a)
-    held(context.book, :brake)
-    stop_outbox(heir)
-    go(sender)
-    await_queued(b, 10)
-    assert read_journal(context, entity, sender) == Enum.to_list(1..10)
-  end
+    brake = held(book, :brake)
+    start.(joiner = add_old.(), Pod.tree())
+    Lab.ready([old, joiner], Pod.instances())
+    assert node(Test.call(a, Pod, :use_all, [:late])) != a
+    :ok = Test.shutdown(old)
+    assert tally.(a, {:add, :n}) == %{ok: 10}
+    go(brake)
+    Lab.await(fn -> not Lab.running?(a) end)
 
-  @tag :extended
-  test "the casts of a killed heir are logged", %{a: a, book: book} = context do
-    {heir, _entity, _sender} = divert_five(context, [])
-    Test.kill(heir)
-    Lab.await(fn -> a in Lab.logs(book, "gave up delivering 5 casts") end)
-  end
-
-  @tag :extended
-  test "no request overtakes the casts that an heir is slow to read", %{a: a} = context do
-    {heir, entity, sender} = queue_five(context, [])
-    :ok = Test.call(heir, Stopping, :hold_next_inherit, [])
-    Test.call(a, :erlang, :send, [:holt_cast_forwarder, :round])
-    outbox = held(context.book, :inherit)
-    :ok = Test.call(a, :sys, :resume, [entity])
-    for _ <- 1..2, do: go(sender)
-    # This outlasts the time that a stopping outbox gives its requests.
-    Process.sleep(12_000)
-    go(outbox)
-    assert answer(context.book, Journal, 1) == Enum.to_list(1..10)
-    assert Lab.logs(context.book, "gave up") == []
+    start.(b, Pod.tree())
+    Lab.ready([joiner, b], Pod.instances())
+    :ok = Test.shutdown(joiner)
+    assert tally.(b, :ops) == %{%{n: 2} => 10}
+    assert Test.call(b, Holt.Crdt, :get, [Lab.Saved, :late])
   end
 
   test "singletons release side by side, and the last waits for all", %{a: a, book: book} do
@@ -341,42 +316,6 @@ defmodule Holt.NodeStopTest do
       able = Map.new(nodes, &{&1, :able})
       Lab.await(fn -> Test.call(node, :holt_attributes, :statuses, [supervisor]) == able end)
     end
-  end
-
-  # Five casts of `a` wait for a suspended entity there, and a new node is the only other member.
-  defp queue_five(%{a: a, book: book, cluster: cluster}, args) do
-    heir = Test.add_node(cluster, args: args)
-    Lab.set(heir, :book, book)
-    boot([a, heir], [{Journal, distribution: :local}, Brake], [Journal])
-    [] = Test.call(a, Journal, :call, [1, :list])
-    entity = Test.call(a, Journal, :whereis, [1])
-    :ok = Test.call(a, :sys, :suspend, [entity])
-    sender = Test.call(a, :erlang, :spawn, [Stopping, :write_journal, []])
-    held(book, {:cast, 5})
-    {heir, entity, sender}
-  end
-
-  # The message is the one that a slow stop sends.
-  defp divert_five(%{a: a} = context, args) do
-    {heir, _entity, _sender} = queued = queue_five(context, args)
-    Test.call(a, :erlang, :send, [:holt_cast_forwarder, :round])
-    await_queued(heir, 5)
-    queued
-  end
-
-  defp await_queued(node, count) do
-    longest = fn -> Test.call(node, :holt_outbox, :longest, [:holt_target_entity, 1]) end
-    Lab.await(fn -> longest.() == [{{Journal, 1}, count}] end)
-  end
-
-  defp stop_outbox(node),
-    do: :ok = Test.call(node, Supervisor, :terminate_child, [:holt_sup, :holt_outbox])
-
-  defp read_journal(%{a: a, book: book}, entity, sender) do
-    go(sender)
-    Lab.await(fn -> Test.call(a, Lab.Delivery, :is_asleep, [sender]) end)
-    :ok = Test.call(a, :sys, :resume, [entity])
-    answer(book, Journal, 1)
   end
 
   # The request is also the entity's id.

@@ -137,9 +137,9 @@ defmodule Holt.DeliveryTest do
 
     :ok = Test.call(a, Journal, :cast, [1, {:add, 1}])
     :ok = Test.call(a, Total, :cast, [1, :add])
-    Test.call(a, Delivery, :note_results, [{:holt_outbox_drain, :not_last_ms, 0}, book])
+    Test.call(a, Delivery, :note_results, [{:holt_outbox, :patience, 0}, book])
     :ok = Test.shutdown(a)
-    assert results(book) == [5000, 250]
+    assert [deadline, deadline] = results(book)
 
     for entity <- entities, do: :ok = Test.call(b, :sys, :resume, [entity])
     Lab.await(fn -> list(b, 1) == [1] and Test.call(b, Total, :call, [1, :get]) == 1 end)

@@ -292,7 +292,7 @@ defmodule Holt.ViaFaultsTest do
     start(b, context, in_terminate: {Room, :cast_when_gone, [:lobby]})
     Lab.record_logs(b, context.book)
     :ok = Test.call(b, :logger, :set_primary_config, [:level, :warning])
-    Test.call(b, Delivery, :note_results, [{:holt_outbox_drain, :step, 3}, context.book])
+    Test.call(b, Delivery, :note_results, [{:holt_outbox, :await_while_live, 2}, context.book])
 
     :ok = Test.call(b, Supervisor, :terminate_child, [:holt_test_app, Lab.Unique])
     Lab.await(fn -> results(context.book) != [] end)

@@ -99,24 +99,18 @@ defmodule Lab.Stopping do
   def call(type, id, request),
     do: note({:answer, type, id, Lab.attempt(type, :call, [id, request, 100_000])})
 
-  @doc "Casts 1 to 5, then after `:go` 6 to 10, and after another reads the journal."
+  @doc "Casts 1 to 5, and after `:go` 6 to 10."
   def write_journal do
     for numbers <- [1..5, 6..10] do
       for n <- numbers, do: Lab.Journal.cast(1, {:add, n})
       hold({:cast, numbers.last})
     end
-
-    call(Lab.Journal, 1, :list)
   end
 
-  @doc "Has the outbox wait for `:go` before it reads the next casts of another node."
-  def hold_next_inherit do
-    hook = fn
-      _, {:in, {_, _, {:inherit, [_ | _], _}}}, _ -> hold(:inherit) && :done
-      state, _event, _ -> state
-    end
-
-    :sys.install(:holt_outbox, {hook, nil})
+  @doc "For `Lab.client/3`: begins a call whose reply is deferred, and does not wait for it."
+  def poll(id, _op, type) do
+    spawn(Lab, :attempt, [type, :call, [id, :defer, 100_000]])
+    Process.sleep(500)
   end
 
   @doc "Has the book get what these functions return, in any process."

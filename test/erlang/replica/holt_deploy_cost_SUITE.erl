@@ -36,6 +36,7 @@ application_waits_once_for_its_goodbyes(Config) ->
     [await_sync(Nodes, Sup) || Sup <- ?SUPERVISORS],
     %% The peer's status, which shows that it has all records, may trail its vector.
     [ok = call(Leaver, holt_causal, flush, [Sup, pause]) || Sup <- ?SUPERVISORS],
+    ok = end_at_turn(Leaver),
     ?assertEqual([1, 0], count_in_stop(Leaver, [?GOODBYE, ?BARRIER], Config)),
     await_forgotten(Peer, ?SUPERVISORS).
 
@@ -49,6 +50,7 @@ goodbyes_are_awaited_in_any_order(Config) ->
      || Node <- Nodes, Child <- [reporter([?GOODBYE], Config), sup(late_1), sup(late_2)]
     ],
     await_members(Nodes, [late_1, late_2 | ?SUPERVISORS]),
+    ok = end_at_turn(Leaver),
     ?assertEqual([1 + 2], count_in_stop(Leaver, [?GOODBYE], Config)),
     await_forgotten(Peer, ?SUPERVISORS).
 
@@ -130,6 +132,11 @@ start(Count, Children) ->
 
 sup(Name) ->
     holt_supervisor:child_spec(#{name => Name, distribution => local}).
+
+%% As those with a quorum do.  Members that linger say their goodbyes side by side.
+end_at_turn(Node) ->
+    Forbid = fun(Sup) -> ok = call(Node, holt_leave, allow_lingering, [Sup, false]) end,
+    lists:foreach(Forbid, ?SUPERVISORS).
 
 %% Its parent lives until the application's processes are killed.
 start_stray() ->

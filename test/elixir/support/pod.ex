@@ -1,0 +1,47 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Lab.Pod do
+  @moduledoc "What the tests of a node's leave run on their nodes, also on earlier releases."
+  alias Lab.{Stopping, Worker}
+
+  @doc "One instance of each kind."
+  def tree(supervisor \\ []) do
+    [
+      :holt_registry.child_spec(name: Lab.Names),
+      :holt_crdt.child_spec(name: Lab.Saved),
+      :holt_group.child_spec(name: Lab.Chat),
+      :holt_supervisor.child_spec([name: Lab.Unique, handoff: true] ++ supervisor)
+    ]
+  end
+
+  def instances, do: [Lab.Names, Lab.Saved, Lab.Chat, Lab.Unique]
+
+  def child(id, options \\ []),
+    do: %{id: id, start: {Worker, :start_link, [[key: id] ++ options]}, shutdown: :infinity}
+
+  @doc "A child whose `terminate/2` waits for `:go`."
+  def slow(id), do: child(id, in_terminate: {Stopping, :hold, [id]})
+
+  @doc "Writes to each instance of the tree, and returns the pid of the new child."
+  def use_all(key) do
+    {:ok, _} = :holt_registry.register(Lab.Names, key, nil)
+    [{_, nil}] = :holt_registry.lookup(Lab.Names, key)
+    :ok = :holt_registry.put_meta(Lab.Names, key, true)
+    :holt_crdt.put(Lab.Saved, key, true)
+    :holt_group.publish(Lab.Chat, :lobby, {:published, key})
+    {:ok, pid} = :holt_supervisor.start_child(Lab.Unique, child(key))
+    pid
+  end
+
+  def note_use(key), do: Stopping.note({:used, key, use_all(key)})
+
+  @doc "Keeps sending `:go` to the processes that wait for it."
+  def release_all do
+    holding = {:current_function, {Stopping, :hold, 1}}
+    for pid <- Process.list(), Process.info(pid, :current_function) == holding, do: send(pid, :go)
+    Process.sleep(50)
+    release_all()
+  end
+
+  @doc "A `shutdown_func` of the kernel."
+  def note_shutdown(_reason), do: Stopping.note(:shutdown_func)
+end
