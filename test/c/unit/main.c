@@ -72,6 +72,7 @@
   XX(entries)                                                                  \
   XX(frontier)                                                                 \
   XX(update)                                                                   \
+  XX(guess)                                                                    \
   XX(snapshot)                                                                 \
   XX(merge)                                                                    \
   XX(save)                                                                     \
