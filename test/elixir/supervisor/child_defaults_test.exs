@@ -45,6 +45,23 @@ defmodule Holt.ChildDefaultsTest do
     assert keys([b]) != []
   end
 
+  test "a server that lacks a clause for begin_handoff logs its crash without its state" do
+    [a, b] = Lab.Shared.start(default: false)
+    launch(a, handoff: true)
+    Lab.record_logs(a, book = Lab.book(a))
+    spec = Leaving.spec(:client, on_handoff: :crash, api_key: @secret)
+    {:ok, _} = Test.call(a, Holt.Supervisor, :start_child, [Lab.Unique, spec])
+    launch(b, handoff: true)
+    Lab.ready([a, b], [Lab.Unique])
+    :ok = Test.call(a, :logger, :add_handler, [:raw, Leaving, %{config: book}])
+    :ok = Test.call(a, Holt.Supervisor, :drain, [Lab.Unique, []])
+    logs = fn -> for {:log, _level, text} <- Lab.notes(book), into: "", do: text end
+    Lab.await(fn -> logs.() =~ "does not handle begin_handoff" end)
+    assert logs.() =~ "terminating"
+    assert {:report, {:proc_lib, :crash}, _} = List.keyfind(Lab.notes(book), {:proc_lib, :crash}, 1)
+    refute :erlang.term_to_binary(Lab.notes(book)) =~ @secret
+  end
+
   describe "a child with a secret argument" do
     setup do
       [a, b] = Lab.ready(Lab.Shared.start(children: @tree, default: false), [Lab.Dynamic])

@@ -15,6 +15,12 @@ defmodule Lab.Leaving do
 
   def spec(id, options), do: %{id: id, start: {__MODULE__, :start_link, [options]}}
 
+  @doc "As a handler of the logger, sends OTP's reports to a book."
+  def log(%{msg: {:report, %{label: label} = report}}, %{config: book}),
+    do: send(book, {:report, label, report})
+
+  def log(_event, _handler), do: :ok
+
   @doc "Starts a holt supervisor below the application's local one."
   def start_supervisor(options) do
     spec = Supervisor.child_spec({Holt.Supervisor, options}, restart: :temporary)
