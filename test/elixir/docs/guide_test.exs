@@ -11,7 +11,7 @@ defmodule Holt.GuideTest do
 
   @run_by_projects ~w(mix_dep rebar_dep erlang exunit eunit ct ready)
   @run_by_entity_test ~w(entity_module entity_calls postgres lease request_id metrics
-                         after_save stuck context erase shapes migrate_all import heap_limit
+                         after_save stuck context erase shapes migrate_all import
                          tasks tasks_test chat_example)
   @run_by_driver_tests ~w(sandbox pgo epgsql phoenix sqlite sqlite_config copy_all)
   @run_by_query_test ~w(query_migration query_module query_calls query_join)
