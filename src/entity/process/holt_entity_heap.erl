@@ -15,8 +15,9 @@
 %% A state takes up to 16 times its stored size, and a collection holds several copies of it.
 -define(STATE_FACTOR, 256).
 -define(DEFAULT_BYTES_MIN, (256 bsl 20)).
-%% A collection needs over twice the heap, and the next callback adds to that.
--define(CROWDED_SHARE, 4).
+%% The next callback may make the heap grow to over twice its size, and a collection then needs
+%% about three times that.
+-define(CROWDED_SHARE, 8).
 %% Less garbage than this share of the limit can wait for the next collection.
 -define(GARBAGE_SHARE, 16).
 

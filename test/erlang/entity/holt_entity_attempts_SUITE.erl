@@ -1,5 +1,6 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Attempts of a call with `retry' that come after its reply, on one node with PostgreSQL.
+%% @doc Attempts of a call with `retry' that come after its reply, on one node with PostgreSQL
+%% or, in the group `sqlite', with {@link holt_ct_sqlite}.
 -module(holt_entity_attempts_SUITE).
 
 -include_lib("stdlib/include/assert.hrl").
@@ -16,10 +17,10 @@ suite() ->
     [{timetrap, {minutes, 2}}].
 
 all() ->
-    cases() ++ holt_ct:extended([{group, sqlite}]).
+    cases() ++ [{group, sqlite}].
 
 groups() ->
-    [{sqlite, cases()}].
+    [{sqlite, [hd(cases()) | holt_ct:extended(tl(cases()))]}].
 
 cases() ->
     [

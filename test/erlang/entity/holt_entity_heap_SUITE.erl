@@ -74,15 +74,16 @@ waiting_messages_do_not_count(_Config) ->
     ?assertEqual([5000], lists:usort(results(Calls))),
     ?assertEqual({Pid, 4000000}, {holt_entity:whereis(?E, a), ask(a, fun limit/0)}).
 
-%% Each value takes a twenty-fifth of the limit.
+%% Each value takes a twenty-fifth of the limit.  A heap of a few megabytes grows in much larger
+%% steps than one near the default limit.
 unsaved_values_do_not_count(_Config) ->
-    start(?SMALL),
+    start(#{max_heap_bytes => 100000000}),
     Pid = ask(a, fun erlang:self/0),
     holt_ct_writer:hold(),
-    Put = fun(N) -> fun(_From, _State) -> {reply, ok, #{list => lists:duplicate(10000, N)}} end end,
+    Put = fun(N) -> fun(_, _State) -> {reply, ok, #{list => lists:duplicate(250000, N)}} end end,
     true = erlang:suspend_process(Pid),
-    Calls = [async(a, Put(N)) || N <- lists:seq(1, 100)],
-    wait_until(fun() -> process_info(Pid, message_queue_len) >= {message_queue_len, 100} end),
+    Calls = [async(a, Put(N)) || N <- lists:seq(1, 40)],
+    wait_until(fun() -> process_info(Pid, message_queue_len) >= {message_queue_len, 40} end),
     true = erlang:resume_process(Pid),
     Write = holt_ct_writer:held(),
     Resting = [{status, waiting}, undefined],
