@@ -173,7 +173,9 @@ hung_handler_and_its_casts(Config) ->
     await_problems([], A),
     ?assertEqual(#{n => 5}, call(A, holt_entity, call, [?E, ledger, get])),
     ?assertEqual([0, 0], gauges(entity_handler_age_ms, A) ++ gauges(entity_cast_age_ms, A)),
-    [Began, Ended] = lines(A, "holt: entity holt_ct_entity ledger "),
+    [Began | Later] = lines(A, "holt: entity holt_ct_entity ledger "),
+    [Ended, Killed] = lists:sort(Later),
+    assert_text("ledger was killed", Killed),
     assert_text("holt_ct_entity ledger has been in one callback.*SUITE:hang/1", Began),
     assert_text("ledger is no longer in that callback, after \\d+ s", Ended).
 
