@@ -19,7 +19,7 @@
 %% The previous release neither says that a call is a repeat nor keeps the mark at a change.
 -module(holt_entity_attempts).
 
--export([is_overdue/2, first_save_until/2, keep_row/3]).
+-export([is_overdue/2, first_save_until/2, keep_row/3, is_kept/3]).
 
 -include("holt_entity_machine.hrl").
 
@@ -54,3 +54,10 @@ keep_row(Calls, #{store_ms := StoreMs}, State) ->
      || #request{is_repeat = true, ticket = {Deadline, _}} <- Calls
     ],
     holt_entity_state:set_row(holt_entity_due:keep(Times, holt_entity_state:row(State)), State).
+
+%% @doc Returns whether an earlier repeat of this call has marked the row.  The next one then needs
+%% no write, whose outcome might again be unknown.
+-spec is_kept(#request{}, holt_entity_config:config(), holt_entity_state:state()) -> boolean().
+is_kept(Call, Config, State) ->
+    Marks = fun(Of) -> map_get(marks, holt_entity_state:row(Of)) end,
+    Marks(keep_row([Call], Config, State)) =:= Marks(State).
