@@ -25,6 +25,8 @@
 %% For sys
 -export([on_event/3, renew/1]).
 
+-dialyzer({no_improper_lists, post/2}).
+
 -export_type([standing/0]).
 
 %% `asked': the process owes its answer.  `free': it has given no state, and is not going to.
