@@ -54,7 +54,7 @@ init(Sources) ->
     Discovery = holt_discovery_sup:child_specs(Sources),
     Default = [holt_names:child_spec(All) || {ok, All} <- [holt_names_options:of_default()]],
     %% The members that linger end with holt_leave, and serve the relay and the outbox until then.
-    Members = [holt_gate_server, holt_search_slots, holt_leave],
+    Members = [holt_gate_server, holt_search_slots, holt_departures, holt_leave],
     Servers = Members ++ [holt_outbox, holt_pid_index, holt_relay],
     Requests = [#{id => M, start => {M, start_link, []}, shutdown => shutdown(M)} || M <- Servers],
     Publishers = holt_publisher:child_specs(),

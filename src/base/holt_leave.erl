@@ -25,7 +25,7 @@
 %% For hosts
 -export([join/2, start/0, run/0, share/1, settle/2]).
 %% For members that linger
--export([allow_lingering/2, may_linger/1, group_leader/0, keep/1]).
+-export([forbid_lingering/1, may_linger/1, group_leader/0, keep/1]).
 %% For the log
 -export([awaited/0]).
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
@@ -75,14 +75,14 @@ settle(Resource, Debts) ->
         false -> Debts
     end.
 
-%% @doc Says whether an instance may serve on after its turn.  By default it may.
--spec allow_lingering(Name :: atom(), boolean()) -> ok.
-allow_lingering(Name, IsAllowed) ->
-    holt_node_facts:put({?MODULE, Name}, IsAllowed).
+%% @doc Makes an instance end at its turn.
+-spec forbid_lingering(Name :: atom()) -> ok.
+forbid_lingering(Name) ->
+    holt_node_facts:put({?MODULE, ends_at_turn, Name}, true).
 
 -spec may_linger(Name :: atom()) -> boolean().
 may_linger(Name) ->
-    holt_node_facts:get({?MODULE, Name}) =/= false.
+    holt_node_facts:get({?MODULE, ends_at_turn, Name}) =:= none.
 
 %% @doc Returns the group leader under which a process lasts until the node's end.
 -spec group_leader() -> pid() | none.

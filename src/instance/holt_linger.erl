@@ -4,9 +4,9 @@
 %% until the node ends ({@link holt_leave}).  So the processes that stop later can use any instance,
 %% in any order of the tree.
 %%
-%% Only a goodbye gives up a vote.  A node that is killed while it lingers would keep that, so an
-%% instance ends at its turn if it has a quorum, or if its writes wait for one.  Requests to it then
-%% go to a peer.
+%% Only a goodbye gives up a vote.  If the node is killed first, {@link holt_departures} makes up
+%% for that, but too late for a quorum.  So an instance that needs a majority ends at its turn, and
+%% calls and casts to it then go to a peer.
 -module(holt_linger).
 
 -export([is_possible/1, begin_with/2, has_begun/1, finish/1]).
@@ -17,18 +17,17 @@
 %% @doc Returns whether an instance is to linger.  Without a peer it ends, as in any tree.
 -spec is_possible(holt_options:config()) -> boolean().
 is_possible(#{name := Name} = Config) ->
-    NeedsVotes = has_quorum(Config) orelse holt_replica:has_counted_votes(Name),
-    holt_leave:may_linger(Name) andalso not NeedsVotes andalso peers(Config) -- [node()] =/= [].
+    holt_leave:may_linger(Name) andalso peers(Config) -- [node()] =/= [] andalso
+        not holt_replica:has_counted_votes(Name) andalso not needs_majority(Config).
 
-%% A distribution module is asked for a quorum too.
--spec has_quorum(holt_options:config()) -> boolean().
-has_quorum(#{quorum := Quorum}) when Quorum =/= none ->
+-spec needs_majority(holt_options:config()) -> boolean().
+needs_majority(#{quorum := majority}) ->
     true;
-has_quorum(#{parts := #{processes := Supervisor}}) ->
-    has_quorum(Supervisor);
-has_quorum(#{children := #{distribution := Distribution}}) ->
-    not lists:member(Distribution, [uniform, uniform_random, local]);
-has_quorum(#{}) ->
+needs_majority(#{parts := #{processes := Supervisor}}) ->
+    needs_majority(Supervisor);
+needs_majority(#{name := Name, children := #{distribution := Distribution}}) ->
+    holt_quorum:counts_absent(Name, Distribution);
+needs_majority(#{}) ->
     false.
 
 -spec peers(holt_options:config()) -> [node()].
@@ -46,7 +45,8 @@ begin_with(Name, Pids) ->
     ok = holt_node_facts:put({?MODULE, Name}, true),
     Leader = holt_leave:group_leader(),
     lists:foreach(fun(Pid) -> adopt(Pid, Leader) end, Pids),
-    await_copy(Name).
+    ok = await_copy(Name),
+    holt_goodbye:await_later(holt_departures:announce(Name)).
 
 %% A helper that is spawned after the change inherits the new leader.
 -spec adopt(pid(), Leader :: pid() | none) -> ok.

@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Has a hosting node read a type's store for a call-only node, which runs no store of its
-%% own.
+%% @doc Has a hosting node read a type's store for a node that runs none: a call-only node, or a
+%% stopping one on which the type has had its turn.
 -module(holt_entity_remote).
 
 -export([read/3, hosts/1]).
@@ -11,7 +11,13 @@
 -spec read(holt_entity_config:config(), Function :: atom(), [term()]) -> holt_target:result().
 read(#{name := Type, supervisor := Sup}, Function, Arguments) ->
     ok = holt_orders:await_ready(Sup),
-    ask(lists:filter(fun holt_remote:is_linked/1, hosts(Sup)), Function, [Type | Arguments]).
+    Nodes =
+        case holt_options:is_hosting() of
+            %% Two nodes that have left must not ask each other in turn.
+            true -> [Node || {_, Node} <- holt_placement:takers(Sup), Node =/= node()];
+            false -> hosts(Sup)
+        end,
+    ask(lists:filter(fun holt_remote:is_linked/1, Nodes), Function, [Type | Arguments]).
 
 %% @doc Returns the hosting members.  Those that have their store come first, and among them those
 %% that are not leaving.

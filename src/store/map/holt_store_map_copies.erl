@@ -27,8 +27,7 @@ await_findable(Handle, Ms) ->
     end.
 
 %% @doc Waits, before the map stops, until a node that stays has all that this one has.  A node
-%% whose supervisor still runs has yet to do the same.  The map then need not wait for a peer that
-%% lags.
+%% whose host still runs has yet to do the same.  The map then need not wait for a peer that lags.
 -spec await_heir(Map :: atom(), Supervisor :: atom(), Ms :: pos_integer()) -> ok.
 await_heir(Map, Sup, Ms) ->
     Seq = fence(Map),
@@ -62,22 +61,26 @@ find_heir(Map, Sup, Seq) ->
     {Reachable, _Unreachable} = holt_store_map_peers:by_reach(Map),
     IsBehind = fun({_Actor, Member}) -> lists:member(Member, Behind) end,
     {Lagging, Ahead} = lists:partition(IsBehind, Reachable),
-    case Lagging =/= [] andalso lists:member({ok, true}, ask_who_stays(Ahead, Sup)) of
+    case Lagging =/= [] andalso lists:member(true, ask_who_stays(Ahead, Sup)) of
         true ->
             heir;
         false when Lagging =:= [] ->
             none;
         false ->
             case lists:usort(ask_who_stays(Lagging, Sup)) of
-                [{ok, false}] -> none;
+                [false] -> none;
                 _OneMayStay -> again
             end
     end.
 
--spec ask_who_stays([holt_store_map_peers:peer()], Supervisor :: atom()) -> [holt_remote:answer()].
+-spec ask_who_stays([holt_store_map_peers:peer()], Supervisor :: atom()) -> [boolean() | unknown].
 ask_who_stays(Peers, Sup) ->
-    Calls = [{Node, holt_nif, is_open, [Sup]} || {_Actor, {_, Node}} <- Peers],
-    holt_remote:multicall(Calls, ?ASK_MS).
+    Calls = [{Node, erlang, whereis, [holt_children:host_name(Sup)]} || {_, {_, Node}} <- Peers],
+    lists:map(fun stays/1, holt_remote:multicall(Calls, ?ASK_MS)).
+
+-spec stays(holt_remote:answer()) -> boolean() | unknown.
+stays({ok, Host}) -> is_pid(Host);
+stays({error, _}) -> unknown.
 
 %% Returns the connected members that have yet to acknowledge a write.
 -spec behind(Info :: map() | holt_nif:invalid(), Seq :: non_neg_integer()) -> [holt_nif:member()].

@@ -7,7 +7,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([start_link/2, look/2, note_members/1]).
+-export([start_link/2, look/2, counts_absent/2, note_members/1]).
 %% For a timer
 -export([await_pair/2, warn_of_pair/2]).
 
@@ -55,6 +55,26 @@ look(Name, Module, Infos) ->
                 holt_log:may_say(Name, callbacks, {Reason, Stack}) andalso
                     holt_reports:log(error, Name, Text, [Module, {Class, Reason, Stack}]),
             ok
+    end.
+
+%% @doc Returns whether absent members can cost the others their quorum.  A module is asked about a
+%% member that has lost all its peers.
+-spec counts_absent(Name :: atom(), holt_distribution:distribution()) -> boolean().
+counts_absent(_Name, uniform_quorum) ->
+    true;
+counts_absent(Name, Distribution) ->
+    holt_distribution:is_module(Distribution) andalso
+        holt_deadline:within(fun() -> has_quorum_alone(Name, Distribution) end, ?LOOK_MS) =/=
+            {ok, true}.
+
+-spec has_quorum_alone(Name :: atom(), module()) -> boolean().
+has_quorum_alone(Name, Module) ->
+    try
+        [Survivor | Others] = holt_distribution:infos(Name, []),
+        Lost = [Info#{state := absent, weight := 0, labels := #{}} || Info <- Others],
+        holt_strategy:has_quorum(Module, [Survivor#{state := present} | Lost])
+    catch
+        _:_ -> false
     end.
 
 %% @doc To be called when the members have changed.

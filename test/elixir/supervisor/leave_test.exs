@@ -110,7 +110,78 @@ defmodule Holt.LeaveTest do
     assert :shutdown_func in Lab.notes(book)
   end
 
-  test "a node that is killed after its turn has no vote" do
+  test "a node that is killed while its members linger has no vote" do
+    %{nodes: [a, b], book: book} = cluster(2)
+    boot([a, b], Pod.tree())
+    Lab.ready([a, b], Pod.instances())
+    census = fn -> Enum.map(Pod.instances(), &Test.call(b, :holt_nif, :census, [&1])) end
+    Lab.await(fn -> Enum.uniq(census.()) == [{2, 2}] end)
+
+    stop_application(a, book)
+    assert Enum.uniq(census.()) == [{2, 2}]
+    :ok = Test.kill(a)
+    Lab.await(fn -> Enum.uniq(census.()) == [{1, 1}] || census.() end)
+    assert {:ok, _} = Test.call(b, :holt_registry, :register, [Lab.Names, 1, 1, [sync: :quorum]])
+  end
+
+  @tag :extended
+  test "a minority does not take the vote of a member that lingers beyond a netsplit" do
+    %{nodes: [a, b, c], book: book} = cluster(3)
+    boot([a, b, c], Pod.tree())
+    Lab.ready([a, b, c], Pod.instances())
+    census = fn node -> Test.call(node, :holt_nif, :census, [Lab.Names]) end
+    Lab.await(fn -> census.(c) == {3, 3} end)
+
+    stop_application(a, book)
+    :ok = Test.cut(b, c)
+    :ok = Test.cut(a, c)
+    Lab.await(fn -> census.(c) == {3, 1} end)
+    Lab.await(fn -> Test.call(c, :sys, :get_state, [:holt_departures]) == [] end)
+    assert census.(c) == {3, 1}
+    Enum.each([a, b, c], &Test.kill/1)
+  end
+
+  test "singletons, entities and supervisors without a majority serve after their turn" do
+    %{nodes: [a, b], book: book} = cluster(2)
+
+    tree = [
+      Holt.Supervisor.child_spec(name: :counted, distribution: {:static_quorum, 1}),
+      Holt.Supervisor.child_spec(name: :placed, distribution: Lab.OnLabel),
+      {Holt.Singleton, Pod.child(:one)},
+      :holt_entity.child_spec(Lab.Seat, %{store: :holt_store_map})
+    ]
+
+    boot([a, b], tree)
+    Lab.ready([a, b], [:counted, :placed, Lab.Seat])
+    Test.call(b, :holt_cluster, :attributes, [:placed, %{labels: %{gpu: true}}])
+    on_a = &Test.call(a, &1, &2, &3)
+    for id <- 1..10, do: on_a.(:holt_entity, :call, [Lab.Seat, id, :pid])
+
+    brake = stop_application(a, book)
+
+    for sup <- [:counted, :placed] do
+      assert {:ok, pid} = start_child(a, sup, Pod.child(sup))
+      assert node(pid) == b
+      assert [{_, ^pid, _, _}] = on_a.(:holt_supervisor, :which_children, [sup])
+      assert on_a.(:holt_supervisor, :terminate_child, [sup, pid]) == :ok
+    end
+
+    assert {:ok, singleton} = on_a.(:holt_singleton, :await, [:one, 60_000])
+    assert node(singleton) == b
+    assert on_a.(:holt_singleton, :whereis, [:one]) == singleton
+    assert on_a.(:holt_singleton, :call, [:one, {:add, :n}]) == :ok
+
+    pids = for id <- 1..11, do: on_a.(:holt_entity, :call, [Lab.Seat, id, :pid])
+    assert Enum.all?(pids, &(node(&1) == b))
+    Lab.await(fn -> on_a.(:holt_entity, :whereis, [Lab.Seat, 1]) == hd(pids) end)
+    assert on_a.(:holt_entity, :peek, [Lab.Seat, 1]) == {:ok, 2}
+    assert on_a.(:holt_entity, :delete, [Lab.Seat, 11]) == :ok
+    assert on_a.(:holt_entity, :count, [Lab.Seat]) == 10
+    finish(a, brake)
+    assert Lab.logs(book, "") == []
+  end
+
+  test "an instance with a majority has given up its vote at its turn" do
     %{nodes: [a, b], book: book} = cluster(2)
     boot([a, b], Pod.tree(distribution: :uniform_quorum))
     Lab.ready([a, b], Pod.instances())
@@ -181,6 +252,7 @@ defmodule Holt.LeaveTest do
     pids = Enum.map(1..20, open)
     assert Enum.all?(pids, &(node(&1) == b))
     Lab.await(fn -> Test.call(a, :holt_entity, :whereis, [Lab.Seat, 1]) == hd(pids) end)
+    assert Test.call(a, :holt_entity, :peek, [Lab.Seat, 1]) == {:ok, 2}
     finish(a, brake)
     assert Test.call(b, :holt_entity, :call, [Lab.Seat, 1, :count]) == 2
   end

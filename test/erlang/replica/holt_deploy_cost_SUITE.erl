@@ -135,7 +135,7 @@ sup(Name) ->
 
 %% As those with a quorum do.  Members that linger say their goodbyes side by side.
 end_at_turn(Node) ->
-    Forbid = fun(Sup) -> ok = call(Node, holt_leave, allow_lingering, [Sup, false]) end,
+    Forbid = fun(Sup) -> ok = call(Node, holt_leave, forbid_lingering, [Sup]) end,
     lists:foreach(Forbid, ?SUPERVISORS).
 
 %% Its parent lives until the application's processes are killed.
