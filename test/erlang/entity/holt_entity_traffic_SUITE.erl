@@ -19,7 +19,8 @@ suite() ->
 all() ->
     [
         only_those_who_wait_get_names_at_once,
-        join_costs_the_other_pairs_no_call_and_few_packets
+        join_costs_the_other_pairs_no_call_and_few_packets,
+        stop_costs_the_other_pairs_few_packets
     ].
 
 end_per_testcase(_Case, _Config) ->
@@ -60,6 +61,25 @@ join_costs_the_other_pairs_no_call_and_few_packets(_Config) ->
     Packed = [Count || {packed, Count} <- Seen],
     ?assert(lists:sum(Packed) > length(Packed), Packed).
 
+%% Each goodbye makes the others exchange their voters.
+stop_costs_the_other_pairs_few_packets(_Config) ->
+    Types = holt_ct_types:names(10),
+    #{nodes := [A, B, Leaver]} = cluster(3, Types),
+    Census = fun() -> lists:usort([holt_nif:census(Name) || {Name, _} <- holt_nif:instances()]) end,
+    wait_until(fun() -> call(A, Census) =:= [{3, 3}] end, ?WAIT_MS),
+    Tracer = call(A, fun() -> trace_direct(B) end),
+    ok = holt_test:shutdown(Leaver),
+    wait_until(fun() -> call(A, Census) =:= [{2, 2}] end, ?WAIT_MS),
+    Direct = call(A, fun() -> Tracer ! {take, self()}, receive {seen, All} -> All end end),
+    ?assert(length(Direct) < length(call(A, holt_nif, instances, [])) div 2, length(Direct)).
+
+trace_direct(Peer) ->
+    Tracer = spawn(fun() -> collect([]) end),
+    ToPeer = [{['$1', {holt_data, '_', '_'}], [{'=:=', {node, '$1'}, Peer}], []}],
+    _ = erlang:trace_pattern(send, ToPeer, []),
+    _ = erlang:trace(all, true, [send, {tracer, Tracer}]),
+    Tracer.
+
 host(Type) ->
     map_get(host, holt_entity_config:find(Type)).
 
@@ -75,6 +95,7 @@ collect(Seen) ->
     receive
         {trace, _, call, {_, _, [_, M, F, _, _]}} -> collect([{call, M, F} | Seen]);
         {trace, _, send, {holt_packed, Frames}, _} -> collect([{packed, length(Frames)} | Seen]);
+        {trace, _, send, {holt_data, _, <<13, 0, _/binary>>}, _} -> collect([voters | Seen]);
         {take, From} -> From ! {seen, Seen}
     end.
 
