@@ -81,6 +81,10 @@ line(quarantined, infinity) ->
     {error, starts, "has crashed too often, and waits for restart_child/2", []};
 line(quarantined, Ms) ->
     {error, starts, "has crashed too often, and is quarantined for ~ts ms", [Ms]};
+line({timed_out, yes, Name}, _) ->
+    {warning, calls, "is in quarantine, so a call to ~ts has timed out", [Name]};
+line({timed_out, or_backoff, Name}, _) ->
+    {warning, calls, "is in backoff or in quarantine, so a call to ~ts has timed out", [Name]};
 line({name_taken, {Registry, Key, Holder}}, _) ->
     {notice, conflicts, "waits for the name ~ts in ~ts, which is held by ~ts", [
         Key, Registry, Holder
