@@ -15,13 +15,9 @@ child_spec() ->
     holt_supervisor:child_spec(#{name => ?MODULE}).
 
 %% @doc Have a job run, on whatever node; once, however often and from wherever it is asked for.
--spec start(Name :: term()) -> {ok, pid()} | {error, term()}.
+-spec start(Name :: term()) -> {ok, pid()} | ignore | {error, term()}.
 start(Name) ->
-    Spec = #{id => Name, start => {?MODULE, start_link, [Name]}},
-    case holt_supervisor:start_child(?MODULE, Spec) of
-        {error, {already_started, Pid}} -> {ok, Pid};
-        Answer -> Answer
-    end.
+    holt_supervisor:find_or_start(?MODULE, #{id => Name, start => {?MODULE, start_link, [Name]}}).
 
 -spec stop(Name :: term()) -> ok | {error, not_found}.
 stop(Name) ->

@@ -34,4 +34,16 @@ defmodule Holt.Use do
           Supervisor.child_spec() | :supervisor.child_spec()
   def specification({_, _, _, _, _, _} = child_spec), do: child_spec
   def specification(child_spec), do: Supervisor.child_spec(child_spec, [])
+
+  # Returns the result of a start with Horde's errors, and raises Elixir's for a bad specification.
+  @spec started(result :: term(), Holt.DynamicSupervisor.child_spec()) :: term()
+  def started({:error, :no_quorum}, _child_spec), do: {:error, :quorum_not_met}
+  def started({:error, :no_node_available}, _child_spec), do: {:error, :no_alive_nodes}
+
+  def started({:error, {:invalid_child_spec, _}} = error, child_spec) do
+    _ = specification(child_spec)
+    error
+  end
+
+  def started(result, _child_spec), do: result
 end

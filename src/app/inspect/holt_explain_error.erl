@@ -7,7 +7,7 @@
 
 -export_type([cause/0]).
 
--type cause() :: no_singleton | {bad_via, holt_error:cause() | unknown}.
+-type cause() :: no_singleton | {bad_via, holt_error:cause() | unknown | missing | not_of_holt}.
 
 %% @doc Returns the third argument of `erlang:error/3'.
 -spec info(cause()) -> [{error_info, #{module := module(), cause := cause()}}].
@@ -22,7 +22,17 @@ format_error(_Reason, [{_Module, _Function, Arguments, Info} | _]) ->
                 "no singleton with the id ", show(Id), " is running on this node; pass the id of "
                 "its child specification, on a node that has it in its supervision tree"
             ]};
-        {#{cause := {bad_via, Why}}, [_Sup, {via, Module, Name} = Via]} ->
+        {#{cause := {bad_via, missing}}, [Sup | _]} ->
+            #{1 => [
+                show(Sup), " generates the ids of its children; pass the child's via tuple before "
+                "its specification"
+            ]};
+        {#{cause := {bad_via, not_of_holt}}, [_Sup, Name | _]} ->
+            #{2 => [
+                show(Name), " is no via tuple of a holt registry that runs on the supervisor's "
+                "node; pass the tuple that the child registers with, and start that registry first"
+            ]};
+        {#{cause := {bad_via, Why}}, [_Sup, {via, Module, Name} = Via | _]} ->
             #{2 => ["the name ", show(Via), " cannot be looked up: ", fix(Why, Module, Name)]}
     end.
 

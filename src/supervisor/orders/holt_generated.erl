@@ -19,9 +19,11 @@
 %% Unnamed specifications are remembered in so many slots, by hash.
 -define(SLOTS, 1024).
 
-%% @doc Starts a child under a new id.
--spec start(Name :: atom(), holt_child:child(), holt_children:config()) ->
-    holt_keeper:started() | ignore | {error, term()} | holt_nif:invalid().
+-type result() ::
+    {Id :: binary() | none, holt_keeper:started() | ignore | {error, term()} | holt_nif:invalid()}.
+
+%% @doc Starts a child under a new id, and returns that id too.
+-spec start(Name :: atom(), holt_child:child(), holt_children:config()) -> result().
 start(Name, #{start := Start} = Child, Config) ->
     case is_placed_by_id(Name, Start, Config) of
         true -> start_by_hash(Name, Child, erlang:phash2(Start), Config);
@@ -33,7 +35,7 @@ is_placed_by_id(_Name, _Start, #{redistribution := active}) -> true;
 is_placed_by_id(Name, Start, _Config) -> not is_list(holt_nif:child_line(Name, Start, 0)).
 
 -spec start_by_hash(atom(), holt_child:child(), non_neg_integer(), holt_children:config()) ->
-    holt_keeper:started() | ignore | {error, term()} | holt_nif:invalid().
+    result().
 start_by_hash(Name, Child, Hash, Config) ->
     Key = {unnamed, Hash rem ?SLOTS},
     case holt_keepers:fact(Config, Key) of
@@ -43,7 +45,7 @@ start_by_hash(Name, Child, Hash, Config) ->
             ok = holt_orders:await_ready(Name),
             Id = draw(Name, holt_nif:child_line(Name, Hash, 1), ?DRAWS_MAX),
             Result = start_as(Id, Name, Child),
-            _ = is_unnamed(Result) andalso holt_keepers:set_fact(Config, Key, Hash),
+            _ = is_unnamed(element(2, Result)) andalso holt_keepers:set_fact(Config, Key, Hash),
             Result
     end.
 
@@ -68,18 +70,18 @@ new_id(Name) ->
         {Actor, _} -> {ok, <<Actor:64, (erlang:unique_integer([positive])):64>>}
     end.
 
--spec start_as({ok, binary()} | error, atom(), holt_child:child()) ->
-    holt_keeper:started() | ignore | {error, term()} | holt_nif:invalid().
+-spec start_as({ok, binary()} | error, atom(), holt_child:child()) -> result().
 start_as({ok, Id}, Name, Child) ->
     %% A record under a new id is that of an earlier try, whose answer was lost.
     case holt_orders:start_or_await(Name, Id, Child) of
         {error, {already_started, Pid}} = Error ->
-            hd([{ok, Pid} || {_, Own, _} <- [holt_child:read(Name, Id)], Own =:= Pid] ++ [Error]);
+            Earlier = [{ok, Pid} || {_, Own, _} <- [holt_child:read(Name, Id)], Own =:= Pid],
+            {Id, hd(Earlier ++ [Error])};
         Result ->
-            Result
+            {Id, Result}
     end;
 start_as(error, _Name, _Child) ->
-    {invalid, no_instance}.
+    {none, {invalid, no_instance}}.
 
 -spec is_unnamed(Result :: term()) -> boolean().
 is_unnamed(Started) when element(1, Started) =:= ok ->
