@@ -54,7 +54,8 @@ init(Sources) ->
     Discovery = holt_discovery_sup:child_specs(Sources),
     Default = [holt_names:child_spec(All) || {ok, All} <- [holt_names_options:of_default()]],
     Casts = [holt_outbox, holt_cast_forwarder],
-    Servers = [holt_gate_server, holt_search_slots] ++ Casts ++ [holt_pid_index, holt_relay],
+    Indexes = [holt_pid_index, holt_live_pids],
+    Servers = [holt_gate_server, holt_search_slots] ++ Casts ++ Indexes ++ [holt_relay],
     Requests = [#{id => M, start => {M, start_link, []}, shutdown => shutdown(M)} || M <- Servers],
     Publishers = holt_publisher:child_specs(),
     Upkeep = [
