@@ -15,7 +15,7 @@ defmodule Holt.GuideTest do
                          tasks tasks_test chat_example)
   @run_by_driver_tests ~w(sandbox pgo epgsql phoenix sqlite sqlite_config copy_all)
   @run_by_query_test ~w(query_migration query_module query_calls query_join)
-  @run_by_tutorial_test ~w(tutorial)
+  @run_by_page_tests ~w(tutorial erlang_project erlang_session by_role by_region)
   @run_here ~w(file_store elixir start before after config)
 
   # A reader has none of the test build's defaults.
@@ -39,7 +39,7 @@ defmodule Holt.GuideTest do
   test "every marked block has a test that runs it" do
     markers = for page <- pages(), block <- blocks(page), block.marker, do: block.marker
     run = @run_by_projects ++ @run_by_entity_test ++ @run_by_driver_tests ++ @run_here
-    assert MapSet.new(markers) == MapSet.new(run ++ @run_by_query_test ++ @run_by_tutorial_test)
+    assert MapSet.new(markers) == MapSet.new(run ++ @run_by_query_test ++ @run_by_page_tests)
   end
 
   test "the README's counter survives a kill of its only node" do
