@@ -20,7 +20,7 @@ defmodule Holt.ErlangGuideTest do
   """
 
   setup do
-    dir = Path.join(System.tmp_dir!(), "holt-erlang-guide-#{System.pid()}")
+    dir = Path.join(System.tmp_dir!(), "chat-#{System.pid()}")
     on_exit(fn -> File.rm_rf!(dir) end)
 
     for %{code: "%% " <> text = code} <- Manual.blocks(@page, "erlang_project") do
@@ -34,7 +34,7 @@ defmodule Holt.ErlangGuideTest do
 
   test "the nodes find each other, and the processes outlast a stop", %{dir: dir} do
     assert {:ok, [deps: [holt: _], relx: _]} = :file.consult(Path.join(dir, "rebar.config"))
-    %{nodes: [a, _] = nodes} = Test.start_cluster(2, connect: false, args: ["-pa", build(dir)])
+    %{nodes: [a, _] = nodes} = Test.start_cluster(2, connect: false, args: [~c"-pa", build(dir)])
     for node <- nodes, do: boot(node, config(dir, nodes))
 
     for node <- nodes do
@@ -70,7 +70,7 @@ defmodule Holt.ErlangGuideTest do
       assert {:ok, _module, []} = :compile.file(to_charlist(source), options)
     end
 
-    ebin
+    to_charlist(ebin)
   end
 
   # The guide's settings, with the names of these nodes.
