@@ -20,6 +20,7 @@
 #include "nif_group.h"
 #include "nif_info.h"
 #include "nif_instance.h"
+#include "nif_listing.h"
 #include "nif_map.h"
 #include "nif_metrics.h"
 #include "nif_names.h"
@@ -119,6 +120,8 @@ static ErlNifFunc functions[] = {
   { "child_origin", 2, nif_child_origin, 0 },
   { "children_members", 1, nif_children_members, 0 },
   { "children", 2, nif_children, 0 },
+  { "children_briefs", 2, nif_children_briefs, 0 },
+  { "children_totals", 2, nif_children_totals, 0 },
   { "children_owners", 2, nif_children_owners, 0 },
   { "children_count", 1, nif_children_count, 0 },
   { "children_tune", 3, nif_children_tune, 0 },
@@ -177,6 +180,7 @@ static ErlNifFunc functions[] = {
   { "census", 1, nif_census, 0 },
   { "watch", 1, nif_watch, 0 },
   { "changes", 3, nif_changes, 0 },
+  { "trim_changes", 2, nif_trim_changes, 0 },
   { "head", 1, nif_head, 0 },
   { "members", 1, nif_members, 0 },
   { "reached", 3, nif_reached, 0 },

@@ -87,6 +87,37 @@ nif_watch(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return answer;
 }
 
+/* trim_changes(Name, Next | all) -> ok | {invalid, no_instance}. */
+ERL_NIF_TERM
+nif_trim_changes(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  ErlNifUInt64 next = 0;
+  const bool ends = argv[1] == nif_atoms.all;
+  if (!ends && enif_get_uint64(env, argv[1], &next) == 0) {
+    return enif_make_badarg(env);
+  }
+  ERL_NIF_TERM answer = nif_invalid(env, nif_atoms.no_instance);
+  struct nif_instance *const instance = nif_instance_get(env, argv[0]);
+  if (instance == NULL) {
+    return answer;
+  }
+  struct nif_watch *const watch = &instance->watch;
+  if (nif_lock(instance)) {
+    if (ends) {
+      watch->on = false;
+      holt_replica_watch(instance->replica, NULL, NULL);
+      nif_log_forget(&watch->log);
+    } else {
+      nif_log_trim(&watch->log, next);
+    }
+    nif_unlock(env, instance);
+    answer = nif_atoms.ok;
+  }
+  nif_instance_put(instance);
+  return answer;
+}
+
 /* head(Name) -> Next | {invalid, no_instance}. */
 ERL_NIF_TERM
 nif_head(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])

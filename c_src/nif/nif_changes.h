@@ -7,8 +7,8 @@
  *                                 [....] <---- changes(From): reads
  *
  * Lifetime: the log is the instance's, and goes with it: it outlives whoever
- *          watches, as the names outlive the replica process.  Once begun,
- *          watching does not end.
+ *          watches, as the names outlive the replica process.  A process
+ *          that is the log's only reader may trim it, and end the watch.
  * Threads: the log is written under the lock, and read under the lock for
  *          reading; that the watching process waits is said there, too, and so
  *          is an atomic.
@@ -44,6 +44,8 @@ bool nif_watch_news(struct nif_watch *watch, ErlNifPid *process);
 
 /* Functions of holt_nif. */
 ERL_NIF_TERM nif_watch(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_trim_changes(ErlNifEnv *env, int argc,
+                              const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_changes(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_head(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 

@@ -12,6 +12,9 @@
 #define SLICE_RECORDS 64u
 #define CALL_TASKS 64u
 
+/* The summary of a value may take as long as so many copies of it. */
+#define SUMMARY_COPIES 4u
+
 /* Members in line that anybody asks for. */
 #define LINE_MAX 1024u
 
@@ -61,7 +64,7 @@ write_begin(struct nif_call *call, ErlNifEnv *env, int argc,
     *answer = enif_make_badarg(env);
     return false;
   }
-  if (nif_too_heavy(value->size)) {
+  if (nif_too_heavy(SUMMARY_COPIES * value->size)) {
     *answer = nif_go_dirty(env, name, fn, argc, argv);
     return false;
   }
@@ -216,8 +219,8 @@ nif_child_pass(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return change_end(&call, value.size, rv, seq);
 }
 
-static ERL_NIF_TERM
-term_of_state(const struct holt_child *child)
+ERL_NIF_TERM
+nif_child_owner_state(const struct holt_child *child)
 {
   if (child->here) {
     return nif_atoms.here;
@@ -229,7 +232,8 @@ static ERL_NIF_TERM
 term_of_child(ErlNifEnv *env, const struct holt_child *child)
 {
   return enif_make_tuple7(
-    env, term_of_state(child), nif_binary(env, child->value, child->value_size),
+    env, nif_child_owner_state(child),
+    nif_binary(env, child->value, child->value_size),
     child->member != NULL ? nif_member_term(env, child->member)
                           : nif_atoms.undefined,
     enif_make_uint64(env, child->owner), enif_make_uint(env, child->generation),
@@ -417,7 +421,7 @@ list_child(void *user, const struct holt_view *view)
     struct holt_child child;
     holt_child_of_view(list->instance->replica, view, &child);
     nif_list_add(list, enif_make_tuple3(
-                         list->env, id, term_of_state(&child),
+                         list->env, id, nif_child_owner_state(&child),
                          nif_binary(list->env, child.value, child.value_size)));
     list->bytes += child.value_size;
   }
@@ -450,9 +454,9 @@ owners_step(struct nif_scan *scan, uint64_t cursor)
                        &scan->list);
 }
 
-static ERL_NIF_TERM
-scan_records(ErlNifEnv *env, struct nif_scan *scan, const char *name, nif_fn fn,
-             int argc, const ERL_NIF_TERM argv[])
+ERL_NIF_TERM
+nif_children_scan(ErlNifEnv *env, struct nif_scan *scan, const char *name,
+                  nif_fn fn, int argc, const ERL_NIF_TERM argv[])
 {
   ErlNifUInt64 cursor;
   if (enif_get_uint64(env, argv[1], &cursor) == 0 || cursor > UINT32_MAX) {
@@ -476,7 +480,7 @@ ERL_NIF_TERM
 nif_children(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
   struct nif_scan scan = { .step = scan_step };
-  return scan_records(env, &scan, "children", nif_children, argc, argv);
+  return nif_children_scan(env, &scan, "children", nif_children, argc, argv);
 }
 
 /* children_owners(Name, Cursor) ->
@@ -485,8 +489,8 @@ ERL_NIF_TERM
 nif_children_owners(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
   struct nif_scan scan = { .step = owners_step };
-  return scan_records(env, &scan, "children_owners", nif_children_owners, argc,
-                      argv);
+  return nif_children_scan(env, &scan, "children_owners", nif_children_owners,
+                           argc, argv);
 }
 
 /* children_count(Name) -> {Known, Here} | {invalid, Reason}. */

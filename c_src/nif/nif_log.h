@@ -86,6 +86,9 @@ void nif_log_add(struct nif_log *log, const struct holt_change *change);
 /* Keep none of what is there. */
 void nif_log_forget(struct nif_log *log);
 
+/* Free the chunks that have only changes before this one. */
+void nif_log_trim(struct nif_log *log, uint64_t number);
+
 /* The number of the oldest change that is kept; next, if there is none. */
 uint64_t nif_log_oldest(const struct nif_log *log);
 

@@ -151,6 +151,47 @@ HOLT_API size_t holt_child_line(const struct holt_replica *replica,
                                 const struct holt_member **members, size_t max);
 
 /*--------------------------------------------------------------------
+ * Summaries
+ *
+ * To the replica a value is bytes.  A host that lists or counts children need
+ * not read each value every time: it summarizes a value once, when that is
+ * stored.  A summary takes 12 bytes, and is neither sent nor saved. */
+
+struct holt_summary {
+  uint64_t class_id; /* The records of an owner are counted by class. */
+  uint32_t offset;   /* A place in the value, for the host to return to. */
+};
+
+/* It gets any bytes that a peer has written, and must depend on them alone. */
+typedef struct holt_summary (*holt_summary_fn)(const uint8_t *value,
+                                               size_t size);
+
+/* Turns summaries on, before the replica has any record.  The two functions
+ * below need that. */
+HOLT_API void holt_children_summarize(struct holt_replica *replica,
+                                      holt_summary_fn summarize);
+
+/* `child` must come from holt_child_get() or holt_child_of_view(). */
+HOLT_API struct holt_summary holt_child_summary(const struct holt_child *child);
+
+/* The children of one owner that are of one class. */
+struct holt_child_tally {
+  uint64_t owner;
+  uint64_t class_id;
+  size_t count;
+  bool here; /* These two are as in struct holt_child. */
+  bool present;
+};
+
+typedef void (*holt_child_tally_fn)(void *user,
+                                    const struct holt_child_tally *tally);
+
+/* Visits each tally.  Returns false, and visits none, while a record is in
+ * none of them: there were too many tallies, or memory was short. */
+HOLT_API bool holt_children_tallies(const struct holt_replica *replica,
+                                    holt_child_tally_fn visit, void *user);
+
+/*--------------------------------------------------------------------
  * After a netsplit
  *
  * A member settles its claims in rounds: when it regains a majority or meets

@@ -14,25 +14,25 @@
 -spec list(Supervisor :: atom()) -> [child()].
 list(Name) ->
     Config = holt_children:config(Name),
-    Add = fun(Id, Owner, Value, Children) -> describe(Id, Owner, Value, Config) ++ Children end,
-    case holt_child:fold(Name, Add, holt_children_and_entities:list_local(Name)) of
+    HasQuorum = holt_nif:children_quorate(Name) =:= true,
+    Add = fun(Brief, Children) -> describe(Brief, HasQuorum, Config) ++ Children end,
+    case holt_child_list:fold(Name, Add, holt_children_and_entities:list_local(Name)) of
         {invalid, _Stopped} -> [];
         Children -> Children
     end.
 
 %% The pid comes from the keeper, since a record keeps the old one during a restart or a failover.
--spec describe(Id :: term(), holt_nif:child_state(), binary(), holt_children:config()) -> [child()].
-describe(Id, Owner, Value, #{name := Name} = Config) ->
-    case holt_keepers:process(Name, Id) of
-        [Pid] when node(Pid) =:= node() ->
-            {_State, Spec} = holt_child:decode(Value),
-            Running = with_modules(Pid, Spec, Config),
+-spec describe(holt_nif:brief(), HasQuorum :: boolean(), holt_children:config()) -> [child()].
+describe({Id, Owner, _Member, State, Type, Modules}, HasQuorum, #{name := Name} = Config) ->
+    Given = #{type => Type, modules => Modules},
+    case {holt_keepers:process(Name, Id), holt_child:seen(Owner, HasQuorum)} of
+        {[Pid], _} when node(Pid) =:= node() ->
+            Running = with_modules(Id, Pid, Given, Config),
             [holt_child:describe(Id, Pid, Running, Config) || not has_local_supervisor(Pid)];
-        [] when Owner =:= here ->
-            case holt_child:decode(Value) of
-                {quarantined, Spec} -> [holt_child:describe(Id, undefined, Spec, Config)];
-                {_State, Spec} -> [holt_child:describe(Id, restarting, Spec, Config)]
-            end;
+        {[], here} when State =:= quarantined ->
+            [holt_child:describe(Id, undefined, Given, Config)];
+        {[], here} ->
+            [holt_child:describe(Id, restarting, Given, Config)];
         _Elsewhere ->
             []
     end.
@@ -48,13 +48,19 @@ has_local_supervisor(Pid) ->
     end.
 
 %% A named process is registered with a start function alone, which may belong to any module.
--spec with_modules(pid(), holt_child:child(), holt_children:config()) -> holt_child:child().
-with_modules(Pid, #{type := worker, start := {M, _, _}, modules := [M]} = Spec, #{names := #{}}) ->
-    case proc_lib:translate_initial_call(Pid) of
-        {supervisor, Callback, _} -> Spec#{type := supervisor, modules := [Callback]};
-        {gen_event, _, _} -> Spec#{modules := dynamic};
-        {Callback, init, 1} -> Spec#{modules := [Callback]};
-        _ -> Spec
+-spec with_modules(Id :: term(), pid(), Kind, holt_children:config()) -> Kind when
+    Kind :: #{type := worker | supervisor, modules := [module()] | dynamic}.
+with_modules(Id, Pid, #{type := worker, modules := [M]} = Given, #{name := Name, names := #{}}) ->
+    Actual =
+        case proc_lib:translate_initial_call(Pid) of
+            {supervisor, Callback, _} -> #{type => supervisor, modules => [Callback]};
+            {gen_event, _, _} -> Given#{modules := dynamic};
+            {Callback, init, 1} -> Given#{modules := [Callback]};
+            _ -> Given
+        end,
+    case Actual =/= Given andalso holt_child:read(Name, Id) of
+        {_, _, #{start := {M, _, _}}} -> Actual;
+        _SameOrExplicit -> Given
     end;
-with_modules(_Pid, Spec, _Config) ->
-    Spec.
+with_modules(_Id, _Pid, Given, _Config) ->
+    Given.

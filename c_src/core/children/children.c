@@ -20,6 +20,7 @@ void
 holt__children_deinit(struct holt_replica *replica)
 {
   holt__duties_deinit(replica);
+  holt__tallies_deinit(replica);
   holt_buf_deinit(&holt_children_of(replica)->ring);
 }
 
@@ -162,6 +163,7 @@ child_changed(struct holt_replica *replica, const struct holt_map_entry *before,
   const bool is = now != NULL && is_ours(replica, &claim);
   children->here += is ? 1 : 0;
   children->here -= was ? 1 : 0;
+  holt__tallies_change(replica, before, now);
 
   /* Somebody may give us what we run: then the host has to say so again. */
   const bool given = is && !is_by_owner(replica, now);

@@ -10,6 +10,7 @@
  *     settling.c   a member settles its own claims after a netsplit
  *     exposure.c   which unconfirmed claims may have missed another side
  *     rank.c       the names of a child rank as its claim does
+ *     tally.c      records are counted by owner and class
  *     waking.c     a member that was paused gives way to its successors
  *
  * A record is two entries of the map under the child's id.  A start creates an
@@ -133,6 +134,20 @@ struct holt_exposure {
   uint64_t shared_stamp; /* All members of the reunion knew those before. */
 };
 
+/* tally.c */
+struct holt_tally_slot {
+  uint64_t owner;
+  uint64_t class_id;
+  size_t count; /* From 1. */
+};
+
+struct holt_tallies {
+  struct holt_tally_slot *slots;
+  size_t count;
+  size_t capacity;
+  size_t untallied; /* Records that are in no slot. */
+};
+
 struct holt_children {
   size_t here; /* Children that are to run on this member. */
   uint32_t quorum;
@@ -185,6 +200,7 @@ struct holt_children {
 
   struct holt_settling settling;
   struct holt_exposure exposure;
+  struct holt_tallies tallies;
   uint64_t poll_ms; /* The last poll asked for another by then. */
 
   /* waking.c */
@@ -244,6 +260,16 @@ bool holt__gift_is_disputed(struct holt_replica *replica,
 /* Take over a child that is known, as it is.  As holt_child_run(). */
 int holt__child_take(struct holt_replica *replica, const struct holt_time *now,
                      const struct holt_child *child);
+
+/*--------------------------------------------------------------------
+ * tally.c */
+
+void holt__tallies_deinit(struct holt_replica *replica);
+
+/* A child's winning claim has changed; NULL stands for none. */
+void holt__tallies_change(struct holt_replica *replica,
+                          const struct holt_map_entry *before,
+                          const struct holt_map_entry *now);
 
 /*--------------------------------------------------------------------
  * duties.c */

@@ -63,13 +63,25 @@ holt_entries_find(const struct holt_entries *entries, const uint8_t *key,
   }
 }
 
+static void
+append_summary(const struct holt_entries *entries, struct holt_map_entry *claim)
+{
+  uint8_t *const end = claim->bytes + claim->key_size + claim->value_size;
+  const size_t size = claim->value_size - HOLT_CLAIM_HEAD;
+  const struct holt_summary summary = entries->summarize(end - size, size);
+  memcpy(end, &summary.class_id, sizeof summary.class_id);
+  memcpy(end + sizeof summary.class_id, &summary.offset, sizeof summary.offset);
+}
+
 uint32_t
 holt_entry_new(struct holt_entries *entries, const struct holt_payload *payload,
                uint32_t hash, size_t head)
 {
   const size_t value_size = head + payload->value_size;
-  const size_t size =
-    sizeof(struct holt_map_entry) + payload->key_size + value_size;
+  const bool has_summary =
+    payload->type == HOLT_ENTRY_CLAIM && entries->summarize != NULL;
+  const size_t size = sizeof(struct holt_map_entry) + payload->key_size +
+                      value_size + (has_summary ? HOLT_SUMMARY_BYTES : 0);
   const uint32_t ref = holt_index_reserve(&entries->index) == 0
                          ? holt_slab_alloc(&entries->slab, size, 0)
                          : 0;
@@ -88,6 +100,9 @@ holt_entry_new(struct holt_entries *entries, const struct holt_payload *payload,
   if (payload->value_size > 0) {
     memcpy(entry->bytes + payload->key_size + head, payload->value,
            payload->value_size);
+  }
+  if (has_summary) {
+    append_summary(entries, entry);
   }
   return ref;
 }

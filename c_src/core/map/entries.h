@@ -6,6 +6,9 @@
 #ifndef HOLT_CORE_ENTRIES_H
 #define HOLT_CORE_ENTRIES_H
 
+#include <holt/children.h>
+#include <string.h>
+
 #include "base/slab.h"
 #include "map/context.h"
 #include "wire/map_packet.h"
@@ -43,7 +46,7 @@ struct holt_map_entry {
   uint8_t state; /* enum holt_entry_state */
   uint8_t pins;
   uint8_t tag;     /* enum holt_chunk_tag, while merge.c holds it. */
-  uint8_t bytes[]; /* The key, then the value. */
+  uint8_t bytes[]; /* The key, the value, and a claim's summary, if any. */
 };
 
 struct holt_entries {
@@ -52,7 +55,20 @@ struct holt_entries {
   struct holt_index index;
   uint64_t fingerprint; /* Of the visible dots. */
   uint32_t cursors[HOLT_CURSORS];
+  holt_summary_fn summarize; /* Or NULL: claims have no summaries. */
 };
+
+#define HOLT_SUMMARY_BYTES (sizeof(uint64_t) + sizeof(uint32_t))
+
+static inline struct holt_summary
+holt_summary_read(const uint8_t *bytes)
+{
+  struct holt_summary summary;
+  memcpy(&summary.class_id, bytes, sizeof summary.class_id);
+  memcpy(&summary.offset, bytes + sizeof summary.class_id,
+         sizeof summary.offset);
+  return summary;
+}
 
 /* The entries of one key. */
 struct holt_siblings {

@@ -36,9 +36,9 @@ is_unsettled(_Name, _Id, _Record) ->
 process({absent, _, _, _, _, _, _}) ->
     again;
 process({_, Value, {_, Owner}, _, _, _, _}) ->
-    case holt_child:decode(Value) of
-        {Pid, _} when node(Pid) =:= Owner -> Pid;
-        {Pid, _} when is_pid(Pid) -> if_linked(Pid);
+    case holt_child:state(Value) of
+        Pid when node(Pid) =:= Owner -> Pid;
+        Pid when is_pid(Pid) -> if_linked(Pid);
         _ -> again
     end;
 process(_NoRecord) ->
@@ -69,20 +69,20 @@ local_phase(Record) ->
 phase({absent, _, _, _, _, _, _}, _IsAlive) ->
     lost;
 phase({_, Value, {_, Node}, _, _, _, _}, IsAlive) ->
-    case holt_child:decode(Value) of
-        {Pid, _} when is_pid(Pid) ->
+    case holt_child:state(Value) of
+        Pid when is_pid(Pid) ->
             case IsAlive(Pid, Node) of
                 true -> {running, Pid};
                 false -> lost
             end;
-        {State, _} ->
+        State ->
             move_phase(holt_child:move(State))
     end.
 
 %% @doc Returns whether a child has left its member for one that was chosen and is present.
 -spec is_moving(holt_nif:child()) -> boolean().
 is_moving({Owner, Value, _, _, _, _, _}) ->
-    {State, _} = holt_child:decode(Value),
+    State = holt_child:state(Value),
     Owner =/= absent andalso move_phase(holt_child:move(State)) =:= moving.
 
 -spec move_phase(holt_child:move()) -> moving | unplaced | down.
@@ -143,7 +143,7 @@ may_gain_member(Name) ->
 
 -spec is_with_peer(holt_nif:child() | none | holt_nif:invalid()) -> boolean().
 is_with_peer({present, Value, _, _, _, _, _}) ->
-    {State, _} = holt_child:decode(Value),
+    State = holt_child:state(Value),
     move_phase(holt_child:move(State)) =/= unplaced;
 is_with_peer(_OwnOrLost) ->
     false.

@@ -92,6 +92,7 @@
   XX(exposure)                                                                 \
   XX(settling)                                                                 \
   XX(rank)                                                                     \
+  XX(tally)                                                                    \
   XX(waking)                                                                   \
   XX(voters)                                                                   \
   XX(voters_packet)                                                            \

@@ -160,6 +160,8 @@ wrong_keys_are_told(Config) ->
             holt_nif:child_origin(nobody, id),
             holt_nif:child_line(nobody, id, 1),
             holt_nif:children(nobody, 0),
+            holt_nif:children_briefs(nobody, 0),
+            holt_nif:children_totals(nobody, []),
             holt_nif:children_owners(nobody, 0),
             holt_nif:children_count(nobody),
             holt_nif:children_quorate(nobody),

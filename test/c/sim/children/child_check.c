@@ -212,6 +212,7 @@ void
 child_look(struct map_world *world, unsigned at)
 {
   child_learn(world, at);
+  child_check_tallies(world, at);
   if (world->options.children.quorum == HOLT_QUORUM_MAJORITY) {
     check_quorum(world, at);
   }

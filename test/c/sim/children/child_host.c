@@ -494,6 +494,7 @@ begin(struct map_world *world, unsigned at)
 {
   struct holt_replica *const replica = world->nodes[at].replica;
   *host_of(world, at) = (struct child_host){ .ask_ms = MAP_NEVER, .weight = 1 };
+  holt_children_summarize(replica, child_summarize);
   holt_children_quorum(replica, world->options.children.quorum);
   holt_children_balance(replica, world->options.children.balance);
   child_forget(world, at);

@@ -210,6 +210,10 @@ void child_check_run(struct map_world *world, unsigned at, unsigned id);
 /* After each call. */
 void child_look(struct map_world *world, unsigned at);
 
+/* child_tally.c: the host's holt_summary_fn, and a check of what it yields. */
+struct holt_summary child_summarize(const uint8_t *value, size_t size);
+void child_check_tallies(struct map_world *world, unsigned at);
+
 /* For struct map_use. */
 bool child_waits(const struct map_world *world, char *why, size_t why_size);
 void child_check(struct map_world *world);
