@@ -3,7 +3,7 @@
 %% @doc Waiting with a deadline.
 -module(holt_deadline).
 
--export([timeout_ms/1, now_ms/0, new/1, left/1, poll/3, within/2]).
+-export([timeout_ms/1, now_ms/0, new/1, left/1, poll/3, within/2, without_scan/1]).
 
 -export_type([deadline/0]).
 
@@ -11,6 +11,9 @@
 -type deadline() :: integer().
 
 -define(POLL_MS_MAX, 20).
+
+%% A scan of so many messages costs about as much as a new process.
+-define(SHORT_MAILBOX, 200).
 
 %% The longest time that a timer takes.
 -define(INFINITY_MS, 16#ffffffff).
@@ -62,21 +65,43 @@ poll(Try, Deadline, Late, PauseMs) ->
 within(Fun, infinity) ->
     {ok, Fun()};
 within(Fun, Ms) ->
+    %% Every message that is waited for has this new reference, so older ones are not scanned.
     Alias = alias([reply]),
-    {Pid, Monitor} = spawn_monitor(fun() -> Alias ! {Alias, Fun()} end),
+    {Pid, Monitor} = spawn_opt(fun() -> Alias ! {Alias, Fun()} end, [{monitor, [{tag, Alias}]}]),
     receive
         {Alias, Result} ->
-            true = demonitor(Monitor, [flush]),
+            ok = forget(Monitor, Alias),
             {ok, Result};
-        {'DOWN', Monitor, process, Pid, Reason} ->
+        {Alias, Monitor, process, Pid, Reason} ->
             _ = unalias(Alias),
             exit(Reason)
     after Ms ->
         _ = unalias(Alias),
-        true = demonitor(Monitor, [flush]),
+        ok = forget(Monitor, Alias),
         true = exit(Pid, kill),
         receive
             {Alias, Result} -> {ok, Result}
         after 0 -> timeout
         end
+    end.
+
+%% @doc Runs a function of OTP that waits for its answer without a reference, as those of `init' do.
+%% It would scan the caller's mailbox, so with a long one another process runs it.
+-spec without_scan(fun(() -> Result)) -> Result.
+without_scan(Fun) ->
+    case process_info(self(), message_queue_len) of
+        {_, Length} when Length < ?SHORT_MAILBOX ->
+            Fun();
+        _ ->
+            {ok, Result} = within(Fun, ?INFINITY_MS),
+            Result
+    end.
+
+%% The option `flush' would scan the whole mailbox.
+-spec forget(Monitor :: reference(), Tag :: reference()) -> ok.
+forget(Monitor, Tag) ->
+    true = demonitor(Monitor),
+    receive
+        {Tag, Monitor, process, _, _} -> ok
+    after 0 -> ok
     end.

@@ -11,8 +11,29 @@
     [{Item, Result | {error, term()}}].
 map(Fun, Items, Ms) ->
     Deadline = holt_deadline:new(Ms),
-    Tasks = [{Item, spawn_monitor(task(Fun, Item, Ms))} || Item <- Items],
-    [{Item, await(Task, holt_deadline:left(Deadline))} || {Item, Task} <- Tasks].
+    %% All monitors have one new tag, so the caller's older messages are not scanned.
+    Tag = make_ref(),
+    Tasks = [{Item, spawn_opt(task(Fun, Item, Ms), [{monitor, [{tag, Tag}]}])} || Item <- Items],
+    await_all(Tag, Tasks, Deadline).
+
+-spec await_all(reference(), [{Item, {pid(), reference()}}], holt_deadline:deadline()) ->
+    [{Item, term()}].
+await_all(_Tag, [], _Deadline) ->
+    [];
+await_all(Tag, [{Item, {Pid, Monitor}} | Tasks], Deadline) ->
+    Result =
+        receive
+            {Tag, Monitor, process, Pid, {result, Returned}} -> Returned;
+            {Tag, Monitor, process, Pid, _Killed} -> {error, timeout}
+        after holt_deadline:left(Deadline) ->
+            true = demonitor(Monitor),
+            true = exit(Pid, kill),
+            receive
+                {Tag, Monitor, process, Pid, _JustNow} -> {error, timeout}
+            after 0 -> {error, timeout}
+            end
+        end,
+    [{Item, Result} | await_all(Tag, Tasks, Deadline)].
 
 -dialyzer({no_return, task/3}).
 -spec task(fun((Item) -> term()), Item, non_neg_integer()) -> fun(() -> no_return()).
@@ -28,15 +49,4 @@ task(Fun, Item, Ms) ->
             end,
         _ = timer:cancel(Timer),
         exit({result, Result})
-    end.
-
--spec await({pid(), reference()}, non_neg_integer()) -> term().
-await({Pid, Monitor}, Ms) ->
-    receive
-        {'DOWN', Monitor, process, Pid, {result, Result}} -> Result;
-        {'DOWN', Monitor, process, Pid, _Killed} -> {error, timeout}
-    after Ms ->
-        true = demonitor(Monitor, [flush]),
-        true = exit(Pid, kill),
-        {error, timeout}
     end.

@@ -11,18 +11,16 @@
 
 -export([new_table/0, sweep/0]).
 %% For waiters
--export([until/4, await/3, subscribed/2]).
+-export([until/4, await/3, subscribe/2, unsubscribe/2]).
 %% For the processes that announce changes
 -export([wake/2, wake_all/1, wake_changed/2, follow_ms/0]).
 
--export_type([topic/0, subscription/0]).
+-export_type([topic/0]).
 
 %% A scope is the name of an instance, or of the module that announces.  `Reader' is the registered
 %% name of the process that gets the cast `follow'.
 -type topic() ::
     {Scope :: atom(), Key :: term()} | {Scope :: atom(), Key :: term(), Reader :: atom()}.
-%% The next change brings the message `{Tag, changed}'.  The waiter may sleep for the given time.
--type subscription() :: {Tag :: reference(), timeout()}.
 
 %% A waiter checks again after this time at the latest, in case the announcer has crashed.
 -define(CHECK_MS, 1000).
@@ -77,22 +75,23 @@ await(Topics, Try, Ms) ->
         Result ->
             Result
     after
-        unsubscribe(Alias, Keys)
+        leave(Alias, Keys)
     end.
 
-%% @doc Runs a function that waits for a topic and for messages of its own, maybe for hours.
--spec subscribed({Scope :: atom(), Key :: term()}, fun((subscription()) -> Result)) -> Result.
-subscribed({Scope, Key}, Wait) ->
-    Alias = alias([reply]),
-    Keys = [{Scope, Key, Alias}],
-    try
-        Wait({Alias, insert(Keys, ?RESUBSCRIBE_MS)})
-    after
-        unsubscribe(Alias, Keys)
-    end.
+%% @doc Has the next change of a topic send `{Alias, changed}', and returns how long the caller may
+%% sleep.  It is for a caller that also waits for messages of its own, maybe for hours.  Those have
+%% the same alias, since a wait for two references would scan the whole mailbox.  In the end the
+%% caller unsubscribes, deactivates its alias, and flushes that message.
+-spec subscribe({Scope :: atom(), Key :: term()}, Alias :: reference()) -> Ms :: pos_integer().
+subscribe({Scope, Key}, Alias) ->
+    insert([{Scope, Key, Alias}], ?RESUBSCRIBE_MS).
 
--spec unsubscribe(reference(), Keys :: [tuple()]) -> ok.
-unsubscribe(Alias, Keys) ->
+-spec unsubscribe({Scope :: atom(), Key :: term()}, Alias :: reference()) -> ok.
+unsubscribe({Scope, Key}, Alias) ->
+    delete([{Scope, Key, Alias}]).
+
+-spec leave(reference(), Keys :: [tuple()]) -> ok.
+leave(Alias, Keys) ->
     _ = unalias(Alias),
     ok = delete(Keys),
     receive
@@ -169,10 +168,11 @@ has_waiters(Scope) ->
 in_scope(Scope) ->
     [{{{Scope, '_', '_'}, '_'}, [], [{element, 1, '$_'}]}].
 
--spec wake_row(Key :: tuple()) -> true.
+%% The row goes first, since the waiter may enter the same one again as soon as it wakes.
+-spec wake_row(Key :: tuple()) -> term().
 wake_row({_, _, Alias} = Key) ->
-    Alias ! {Alias, changed},
-    ets:delete(?MODULE, Key).
+    true = ets:delete(?MODULE, Key),
+    Alias ! {Alias, changed}.
 
 %% @doc Returns how long a reader announces changes after `follow'.  A waiter asks again in time.
 -spec follow_ms() -> pos_integer().

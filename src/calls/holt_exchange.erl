@@ -75,15 +75,26 @@ await_remote(Alias, Pid, Ms) ->
 
 -spec watch_node(reference(), pid(), holt_deadline:deadline()) -> holt_target:outcome().
 watch_node(Alias, Pid, Deadline) ->
-    Await = fun(Subscription) -> await_change(Alias, Pid, Subscription, Deadline) end,
-    case holt_wait:subscribed({holt_heartbeat, node(Pid)}, Await) of
+    Topic = {holt_heartbeat, node(Pid)},
+    Outcome = await_change(Alias, Pid, holt_wait:subscribe(Topic, Alias), Deadline),
+    ok = holt_wait:unsubscribe(Topic, Alias),
+    %% Any outcome but `again' has removed the monitor and its alias, so no change comes later.
+    ok = flush_changes(Alias),
+    case Outcome of
         again -> watch_node(Alias, Pid, Deadline);
-        Outcome -> Outcome
+        _ -> Outcome
     end.
 
--spec await_change(reference(), pid(), holt_wait:subscription(), holt_deadline:deadline()) ->
+-spec flush_changes(reference()) -> ok.
+flush_changes(Alias) ->
+    receive
+        {Alias, changed} -> flush_changes(Alias)
+    after 0 -> ok
+    end.
+
+-spec await_change(reference(), pid(), MaxMs :: pos_integer(), holt_deadline:deadline()) ->
     holt_target:outcome() | again.
-await_change(Alias, Pid, {Tag, MaxMs}, Deadline) ->
+await_change(Alias, Pid, MaxMs, Deadline) ->
     case {holt_heartbeat:state(node(Pid)), holt_deadline:left(Deadline)} of
         {_, Left} when Left =< ?SILENT_MS ->
             await_last(Alias, Pid, Left, timeout);
@@ -93,7 +104,7 @@ await_change(Alias, Pid, {Tag, MaxMs}, Deadline) ->
             receive
                 {[alias | Alias], Reply} -> replied(Alias, Reply);
                 {'DOWN', Alias, process, _, Reason} -> exited(Pid, Reason);
-                {Tag, changed} -> again
+                {Alias, changed} -> again
             after min(Left, MaxMs) -> again
             end
     end.

@@ -46,27 +46,32 @@
 lend(Source, {Pid, {Registry, Key}, _Children}, Deadline) ->
     Alias = alias(),
     Watch = {node(Pid), holt_starting, watch, [Pid, Registry, Key, Alias]},
-    Result =
-        case holt_remote:multicall([Watch], min(?CHECK_MS, holt_deadline:left(Deadline))) of
-            [{ok, {ok, Keeper}}] -> lend(Source, Pid, {Keeper, Alias}, Deadline);
-            [_NotInInitOrUnknown] -> returned
-        end,
-    _ = unalias(Alias),
-    receive
-        {Alias, _LateOutcome} -> Result
-    after 0 -> Result
+    case holt_remote:multicall([Watch], min(?CHECK_MS, holt_deadline:left(Deadline))) of
+        [{ok, {ok, Keeper}}] ->
+            %% Every message that is waited for has the alias, so older ones are not scanned.
+            Monitor = monitor(process, Keeper, [{tag, Alias}]),
+            case begin_loan(Source, Pid) of
+                true -> await_outcome(Source, Pid, Alias, Monitor, Deadline);
+                false -> unwatch(Alias, [Monitor], returned)
+            end;
+        [_NotInInitOrUnknown] ->
+            unwatch(Alias, [], returned)
     end.
 
--spec lend(source(), pid(), {Keeper :: pid(), reference()}, holt_deadline:deadline()) -> result().
-lend(Source, Pid, {Keeper, Alias}, Deadline) ->
-    Monitor = monitor(process, Keeper),
-    Result =
-        case begin_loan(Source, Pid) of
-            true -> await_outcome(Source, Pid, {Monitor, Alias}, Deadline);
-            false -> returned
-        end,
-    true = demonitor(Monitor, [flush]),
+-spec unwatch(Alias :: reference(), Monitors :: [reference()], result()) -> result().
+unwatch(Alias, Monitors, Result) ->
+    _ = unalias(Alias),
+    lists:foreach(fun erlang:demonitor/1, Monitors),
+    ok = flush(Alias),
     Result.
+
+-spec flush(Alias :: reference()) -> ok.
+flush(Alias) ->
+    receive
+        {Alias, _LateOutcomeOrChange} -> flush(Alias);
+        {Alias, _Monitor, process, _, _} -> flush(Alias)
+    after 0 -> ok
+    end.
 
 -spec begin_loan(source(), pid()) -> boolean().
 begin_loan({queue, _Target}, Pid) ->
@@ -84,29 +89,30 @@ on_lent(Fun) ->
 
 %% A recalled courier leaves the messages with the process, since its node is about to pass the
 %% queue on and they would arrive twice.
--spec await_outcome(source(), pid(), {reference(), reference()}, holt_deadline:deadline()) ->
+-spec await_outcome(source(), pid(), reference(), reference(), holt_deadline:deadline()) ->
     result().
-await_outcome(Source, Pid, {Monitor, Alias} = Watch, Deadline) ->
+await_outcome(Source, Pid, Alias, Monitor, Deadline) ->
     Ms = holt_deadline:left(Deadline),
-    Await = fun({Tag, _MaxMs}) ->
-        receive
-            {Alias, {started, Pids}} -> kept_if(lists:member(Pid, Pids));
-            {Alias, failed} -> returned;
-            {'DOWN', Monitor, process, _, _} -> returned;
-            {Tag, changed} -> again
-        after min(Ms, ?CHECK_MS) -> again
-        end
-    end,
-    case {is_recalled(Source), Ms > 0 andalso holt_remote:is_linked(node(Pid))} of
-        {true, _} ->
-            left;
-        {false, false} ->
-            returned;
-        {false, true} ->
-            case holt_wait:subscribed(topic(Source, Pid), Await) of
-                again -> await_outcome(Source, Pid, Watch, Deadline);
-                Result -> Result
-            end
+    _MaxMs = holt_wait:subscribe(topic(Source, Pid), Alias),
+    Outcome =
+        case {is_recalled(Source), Ms > 0 andalso holt_remote:is_linked(node(Pid))} of
+            {true, _} ->
+                left;
+            {false, false} ->
+                returned;
+            {false, true} ->
+                receive
+                    {Alias, {started, Pids}} -> kept_if(lists:member(Pid, Pids));
+                    {Alias, failed} -> returned;
+                    {Alias, Monitor, process, _Keeper, _} -> returned;
+                    {Alias, changed} -> again
+                after min(Ms, ?CHECK_MS) -> again
+                end
+        end,
+    ok = holt_wait:unsubscribe(topic(Source, Pid), Alias),
+    case Outcome of
+        again -> await_outcome(Source, Pid, Alias, Monitor, Deadline);
+        _ -> unwatch(Alias, [Monitor], Outcome)
     end.
 
 -spec kept_if(boolean()) -> result().

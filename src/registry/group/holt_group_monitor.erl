@@ -42,12 +42,14 @@
     {reference(), #{Group :: term() => [pid()]}} | {invalid, holt_error:cause()}.
 start(Scope, Groups) ->
     Owner = self(),
-    {Pid, Down} = spawn_monitor(fun() -> init(Scope, Groups, Owner) end),
+    %% Both messages have this new reference, so the caller's older ones are not scanned.
+    Tag = make_ref(),
+    {_, Down} = spawn_opt(fun() -> init(Scope, Groups, Owner, Tag) end, [{monitor, [{tag, Tag}]}]),
     receive
-        {Pid, Answer} ->
+        {Tag, Answer} ->
             true = demonitor(Down, [flush]),
             Answer;
-        {'DOWN', Down, process, Pid, _} ->
+        {Tag, Down, process, _, _} ->
             {invalid, no_instance}
     end.
 
@@ -75,15 +77,15 @@ flush(Ref) ->
 %%--------------------------------------------------------------------
 %% The process
 
--spec init(atom(), groups(), pid()) -> ok.
-init(Scope, Groups, Owner) ->
+-spec init(atom(), groups(), pid(), Tag :: reference()) -> ok.
+init(Scope, Groups, Owner, Tag) ->
     case holt_events:subscribe(Scope, monitor, Groups, #{initial => false}) of
         {invalid, Cause} ->
-            _ = Owner ! {self(), {invalid, Cause}},
+            _ = Owner ! {Tag, {invalid, Cause}},
             ok;
         Ref ->
             Copy = holt_subscriber_copy:new(Scope, {group, Groups, bare}),
-            _ = Owner ! {self(), {Ref, lists:foldl(fun add/2, #{}, compare(Copy))}},
+            _ = Owner ! {Tag, {Ref, lists:foldl(fun add/2, #{}, compare(Copy))}},
             true = garbage_collect(),
             loop(#data{
                 scope = Scope,

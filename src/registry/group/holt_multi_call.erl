@@ -62,7 +62,12 @@ ask(Scope, Parts, Group, Request, TimeoutMs) ->
     Apart = Unconnected ++ JustLost,
     _ = lists:member(own, Parts) andalso
         ask_own(Scope, Group, Request, {self(), Ref, own, TimeoutMs}),
-    Watcher = watch([Node || {_, Node} <- Others -- Apart], Ref),
+    %% After a function clause that ignores `Ref', the compiler makes each receive scan the mailbox.
+    Watcher =
+        case Others -- Apart of
+            [] -> none;
+            Asked -> watch([Node || {_, Node} <- Asked], Ref)
+        end,
     Result = gather(maps:from_keys(Parts -- Apart, []), Ref, Deadline, {[], []}),
     true = unalias(Ref),
     _ = Watcher =/= none andalso exit(Watcher, kill),
@@ -109,9 +114,7 @@ with_failed(Failed, Pids, {Replies, Bad}) ->
 
 %% Have the caller told when one of these nodes is lost.  To monitor a process there would have the
 %% caller wait for the link.
--spec watch([node()], reference()) -> pid() | none.
-watch([], _Ref) ->
-    none;
+-spec watch([node()], reference()) -> pid().
 watch(Nodes, Ref) ->
     Caller = self(),
     spawn(fun() ->

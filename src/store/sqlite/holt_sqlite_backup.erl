@@ -14,11 +14,12 @@
 %% the middle of a statement.
 -spec run(holt_sqlite_driver:driver(), From :: binary(), To :: binary()) -> result().
 run(Driver, From, To) ->
-    Request = erpc:send_request(node(), fun() ->
+    BackUp = fun() ->
         _ = process_flag(trap_exit, true),
         back_up(Driver, From, To)
-    end),
-    erpc:receive_response(Request).
+    end,
+    %% Without a timeout, erpc would run the function in the caller.
+    erpc:call(node(), BackUp, holt_deadline:timeout_ms(infinity)).
 
 -spec back_up(holt_sqlite_driver:driver(), From :: binary(), To :: binary()) -> result().
 back_up(Driver, From, To) ->

@@ -97,8 +97,11 @@ has_late_cast() ->
 -spec ask_to_join(pid()) -> boolean().
 ask_to_join(Pid) ->
     ok = leave(),
-    Request = gen_server:send_request(?SERVER, {join, Pid}),
-    gen_server:receive_response(Request, infinity) =:= {reply, true}.
+    try
+        gen_server:call(?SERVER, {join, Pid}, infinity) =:= true
+    catch
+        exit:_ServerIsDown -> false
+    end.
 
 -spec leave() -> ok.
 leave() ->

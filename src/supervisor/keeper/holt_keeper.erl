@@ -12,11 +12,13 @@
 
 -import(holt_keeper_actions, [step/2, task_done/2, reply/2, note/3]).
 
--export([start/3, find_or_appoint/2, appoint_offered/2, call/2, notify/2]).
+-export([start/3, find_or_appoint/2, appoint_offered/2, call/2, call/3, notify/2]).
 %% For spawn
 -export([init/3, loop/1]).
 %% For sys
 -export([system_continue/3, system_terminate/4, system_code_change/4, format_status/2]).
+
+-dialyzer({no_improper_lists, call/3}).
 
 -export_type([answer/0, started/0, info/0, notes/0]).
 
@@ -150,6 +152,18 @@ call(Keeper, Request) ->
         gen_server:call(Keeper, Request, infinity)
     catch
         exit:{_, {gen_server, call, _}} -> {error, not_found}
+    end.
+
+%% @doc Does the same, and runs a function between the request and the wait.  With
+%% `gen_server:send_request/2', that wait would scan the caller's whole mailbox.
+-spec call(Keeper :: pid(), holt_orders:order(), fun(() -> Result)) -> {Answer :: term(), Result}.
+call(Keeper, Request, Meanwhile) ->
+    Alias = monitor(process, Keeper, [{alias, reply_demonitor}]),
+    Keeper ! {'$gen_call', {self(), [alias | Alias]}, Request},
+    Result = Meanwhile(),
+    receive
+        {[alias | Alias], Answer} -> {Answer, Result};
+        {'DOWN', Alias, process, _, _} -> {{error, not_found}, Result}
     end.
 
 %% @doc Sends a keeper an event, an order, or `review', `ended' or `abandon' about its record.

@@ -6,6 +6,8 @@
 
 -export([id_of/2, moved/2]).
 
+-export_type([found/0]).
+
 -type found() :: {ok, Id :: term()} | {error, not_found} | holt_nif:invalid().
 
 %% @doc Returns the id.  A process whose child has just moved stands for its successor.

@@ -7,7 +7,7 @@
 %% the others.  Each writes before it reads, so the last one to join a cycle finds it.
 -module(holt_stop_cycle).
 
--export([terminate/3]).
+-export([terminate/3, is_trapping_child/0]).
 %% For other nodes
 -export([awaited_by/1]).
 
@@ -22,6 +22,7 @@ terminate(Name, Id, Stop) ->
         _ -> Stop()
     end.
 
+%% @doc Returns whether the caller could be part of a cycle.
 -spec is_trapping_child() -> boolean().
 is_trapping_child() ->
     {trap_exit, IsTrapping} = process_info(self(), trap_exit),
