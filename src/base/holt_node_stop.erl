@@ -36,7 +36,7 @@
 
 -spec phase() -> booting | running | stopping.
 phase() ->
-    case init:get_status() of
+    case holt_deadline:without_scan(fun init:get_status/0) of
         {stopping, _} ->
             %% Nothing announces a stop that has not come from SIGTERM.
             ok = note_request(),
@@ -50,7 +50,7 @@ phase() ->
 %% @doc Returns whether the boot script has run.  A stop may begin before that.
 -spec has_booted() -> boolean().
 has_booted() ->
-    element(2, init:get_status()) =:= started.
+    element(2, holt_deadline:without_scan(fun init:get_status/0)) =:= started.
 
 %% @doc Returns whether step 2 has begun, after which every application stops.
 -spec is_stopping() -> boolean().
