@@ -5,6 +5,7 @@
 
 #include "nif_atoms.h"
 #include "nif_fault.h"
+#include "nif_sieve.h"
 
 /* How long a call goes on before it asks to be called again, and how much of
  * what a process may do in a row that is, if it takes this percentage. */
@@ -272,6 +273,9 @@ is_cheap(struct nif_values *values, const struct holt_view *view)
 {
   if (nif_value_is_binary(view->value, view->value_size)) {
     return true;
+  }
+  if (values->sifted && view->value_size > SIEVE_READ_BYTES) {
+    return false;
   }
   const size_t size = values->terms_size + view->value_size;
   if (size > CALL_TERM_BYTES &&

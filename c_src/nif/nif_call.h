@@ -126,6 +126,7 @@ ERL_NIF_TERM nif_go_dirty(ErlNifEnv *env, const char *name, nif_fn fn, int argc,
 struct nif_values {
   bool terms;        /* Not the bytes, as far as they are cheap to decode. */
   bool mixed;        /* Not all were. */
+  bool sifted;       /* The caller has yet to test the large ones. */
   size_t terms_size; /* Bytes that have been decoded. */
 };
 

@@ -6,6 +6,7 @@
 #include "nif_atoms.h"
 #include "nif_call.h"
 #include "nif_info.h"
+#include "nif_sieve.h"
 
 /* What a full slice of values takes of a process's time slice. */
 #define SLICE_PERCENT 3
@@ -16,6 +17,8 @@
 struct visit {
   struct nif_list list;
   bool pids;
+  bool bare;
+  struct nif_sieve sieve;
   size_t max;
 };
 
@@ -26,6 +29,18 @@ add_pid(struct nif_list *list, const struct holt_view *view)
   ERL_NIF_TERM pid;
   if (nif_view_pid(list->env, view, &pid)) {
     nif_list_add(list, pid);
+  }
+  return true;
+}
+
+/* {Pid, undefined}. */
+static bool
+add_bare(struct nif_list *list, const struct holt_view *view)
+{
+  ERL_NIF_TERM pid;
+  if (nif_view_found(list->env, list->instance, view) &&
+      nif_view_pid(list->env, view, &pid)) {
+    nif_list_add(list, enif_make_tuple2(list->env, pid, nif_atoms.undefined));
   }
   return true;
 }
@@ -41,6 +56,12 @@ slice_row(void *user, const struct holt_view *view)
   }
   if (visit->pids) {
     return add_pid(list, view);
+  }
+  if (!nif_sieve_passes(&visit->sieve, view)) {
+    return true;
+  }
+  if (visit->bare) {
+    return add_bare(list, view);
   }
   const size_t terms_size = list->values.terms_size;
   const bool is_full =
@@ -98,8 +119,10 @@ slice_term(ErlNifEnv *env, struct holt_slice *slice)
   return nif_binary(env, (const uint8_t *)slice, sizeof *slice);
 }
 
-/* rows(Name, Key, terms | bytes | pids, all | own, Max, start | Slice) ->
- *     {Rows, Slice | done} | lost | {invalid, Reason}. */
+/* rows(Name, Key, What, all | own, Max, start | Slice) ->
+ *     {Rows, Slice | done} | lost | {invalid, Reason}.
+ *
+ * What: terms | bytes | bare | pids | {sieve, terms | bare, Bin}. */
 ERL_NIF_TERM
 nif_rows(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
@@ -120,7 +143,10 @@ nif_rows(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   struct visit visit = { .pids = argv[2] == nif_atoms.pids,
                          .max = max < SLICE_NAMES ? (size_t)max : SLICE_NAMES };
   nif_list_init(&visit.list, env, call.instance);
-  visit.list.values.terms = argv[2] == nif_atoms.terms;
+  const bool sifted = nif_sieve_of(env, argv[2], &visit.sieve);
+  visit.bare = visit.sieve.bare || argv[2] == nif_atoms.bare;
+  visit.list.values.sifted = sifted;
+  visit.list.values.terms = sifted || argv[2] == nif_atoms.terms;
   if (!nif_read_lock(call.instance)) {
     return nif_call_closed(&call);
   }

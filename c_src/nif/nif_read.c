@@ -525,16 +525,13 @@ struct scan {
   bool bare;           /* Nobody looks at the values. */
   bool terms;          /* Somebody does. */
   ErlNifBinary prefix; /* Of a key that is a binary. */
-  ErlNifBinary sieve;  /* nif_sieve.h; empty: none. */
+  struct nif_sieve sieve;
 
   /* Entries of local processes that are not yet known to be alive. */
   size_t pending;
   ErlNifPid pids[SLICE_NAMES];
   ERL_NIF_TERM entries[SLICE_NAMES];
 };
-
-/* The most that holt_sieve:new/1 makes. */
-#define SIEVE_BYTES_MAX 4096u
 
 /* all | terms | bare | keys | {prefix | terms, Bin} |
  * {sieve, terms | bare, Bin}. */
@@ -543,14 +540,9 @@ filter_of(ErlNifEnv *env, ERL_NIF_TERM term, struct scan *scan)
 {
   int arity;
   const ERL_NIF_TERM *parts;
-  const bool is_tuple = enif_get_tuple(env, term, &arity, &parts) != 0;
-  if (is_tuple && arity == 3) {
-    if (enif_inspect_binary(env, parts[2], &scan->sieve) == 0 ||
-        scan->sieve.size > SIEVE_BYTES_MAX) {
-      return false;
-    }
-    term = parts[1];
-  } else if (is_tuple) {
+  if (nif_sieve_of(env, term, &scan->sieve)) {
+    term = scan->sieve.bare ? nif_atoms.bare : nif_atoms.terms;
+  } else if (enif_get_tuple(env, term, &arity, &parts) != 0) {
     if (arity != 2 || enif_inspect_binary(env, parts[1], &scan->prefix) == 0) {
       return false;
     }
@@ -608,8 +600,7 @@ list_name(void *user, const struct holt_view *view)
   struct nif_list *const list = &scan->base.list;
   ErlNifEnv *const env = list->env;
   ERL_NIF_TERM parts[ENTRY_PARTS_MAX];
-  if ((scan->sieve.size > 0 &&
-       !nif_sieve_passes(scan->sieve.data, scan->sieve.size, view)) ||
+  if (!nif_sieve_passes(&scan->sieve, view) ||
       (!view->local && !nif_view_found(env, list->instance, view))) {
     return true;
   }
@@ -682,6 +673,7 @@ nif_next(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   }
   nif_list_init(&scan.base.list, env, instance);
   scan.base.list.values.terms = scan.terms;
+  scan.base.list.values.sifted = scan.sieve.tests.size > 0;
   scan.base.step = scan_step;
   answer =
     nif_scan_answer(&scan.base, instance, cursor, "next", nif_next, argc, argv);

@@ -5,8 +5,25 @@
 
 #include <string.h>
 
-/* A test that needs more of a term than this passes. */
-#define READ_BYTES_MAX 256u
+#include "nif_atoms.h"
+#include "nif_call.h"
+
+/* The most that holt_sieve:new/1 and holt_sieve:keys/1 make. */
+#define SIEVE_BYTES_MAX 6144u
+#define KEYS_MAX 8u
+
+/* Each search for a field may read the whole term.  Later ones pass. */
+#define SEARCHES_MAX 8u
+
+/* As in nif_value.c. */
+#define PERCENT_BYTES 512u
+#define DIRTY_BYTES 16384u
+
+/* The sizes of a clause's three parts, and a test's kind and size. */
+#define CLAUSE_HEAD 3u
+#define TEST_HEAD 2u
+/* A map's tag and number of pairs. */
+#define MAP_HEAD 5u
 
 #define VERSION_TAG 131u
 #define COMPRESSED_TAG 80u
@@ -14,6 +31,8 @@
 #define INTEGER_TAG 98u
 #define SMALL_TUPLE_TAG 104u
 #define LARGE_TUPLE_TAG 105u /* Also marks a wrapped value. */
+#define BINARY_TAG 109u
+#define MAP_TAG 116u
 #define SMALL_ATOM_UTF8_TAG 119u
 #define ATOM_TAG 100u
 
@@ -22,7 +41,11 @@ enum test {
   TEST_TUPLE,
   TEST_ATOM,
   TEST_BINARY,
-  TEST_RANGE
+  TEST_RANGE,
+  TEST_FIELD,
+  TEST_PID,
+  TEST_THIS_NODE,
+  TEST_OTHER_NODE
 };
 
 enum verdict {
@@ -45,9 +68,38 @@ int32_at(const uint8_t *at)
   return word <= INT32_MAX ? (int64_t)word : (int64_t)word - (INT64_C(1) << 32);
 }
 
+/* The size of an atom, a small integer or a binary, or 0 if it is not known. */
+static uint64_t
+leaf_size(const struct holt_etf_reader *term)
+{
+  const uint8_t *const at = term->at;
+  if (left(term) < 5) {
+    return 0;
+  }
+  switch (at[0]) {
+  case SMALL_INTEGER_TAG:
+    return 2;
+  case INTEGER_TAG:
+    return 5;
+  case SMALL_ATOM_UTF8_TAG:
+    return 2u + at[1];
+  case ATOM_TAG:
+    return 3u + 256u * at[1] + at[2];
+  case BINARY_TAG:
+    return UINT64_C(5) + (uint32_t)int32_at(at + 1);
+  default:
+    return 0;
+  }
+}
+
 static enum verdict
 skip(struct holt_etf_reader *term)
 {
+  const uint64_t size = leaf_size(term);
+  if (size > 0 && size <= left(term)) {
+    term->at += size;
+    return HOLDS;
+  }
   return holt_etf_skip(term) == 0 ? HOLDS : UNKNOWN;
 }
 
@@ -105,8 +157,89 @@ is_in_range(struct holt_etf_reader *term, const uint8_t *bounds)
 }
 
 /* Each test is a byte for its kind, a byte for its size, and its argument. */
+struct tests {
+  const uint8_t *at;
+  const uint8_t *end;
+};
+
+/* NULL: there is none left. */
+static const uint8_t *
+next_test(struct tests *tests)
+{
+  const uint8_t *const test = tests->at;
+  const size_t size = (size_t)(tests->end - test);
+  if (size < TEST_HEAD || size < TEST_HEAD + test[1]) {
+    return NULL;
+  }
+  tests->at += TEST_HEAD + test[1];
+  return test;
+}
+
+/* Whether a map's key is the atom or the binary of this test. */
 static enum verdict
-run(struct holt_etf_reader *term, const uint8_t *test)
+is_key(struct holt_etf_reader key, const uint8_t *test)
+{
+  if (left(&key) < 2) {
+    return UNKNOWN;
+  }
+  return has_bytes(&key, test[0] == TEST_ATOM ? HOLT_ETF_ATOM : HOLT_ETF_BINARY,
+                   test + TEST_HEAD, test[1]);
+}
+
+/* Moves the reader from a map to its value under the key of this test, and
+ * sets *pair to that key. */
+static enum verdict
+find_field(struct holt_etf_reader *term, const uint8_t *test,
+           const uint8_t **pair)
+{
+  if (term->at[0] != MAP_TAG) {
+    return term->at[0] == LARGE_TUPLE_TAG || term->at[0] == COMPRESSED_TAG
+             ? UNKNOWN
+             : FAILS;
+  }
+  if (left(term) < MAP_HEAD) {
+    return UNKNOWN;
+  }
+  uint32_t pairs = (uint32_t)int32_at(term->at + 1);
+  term->at += MAP_HEAD;
+  for (; pairs > 0; pairs--) {
+    *pair = term->at;
+    const enum verdict found = is_key(*term, test);
+    if (found == UNKNOWN || skip(term) != HOLDS) {
+      return UNKNOWN;
+    }
+    if (found == HOLDS) {
+      return HOLDS;
+    }
+    if (pairs > 1 && skip(term) != HOLDS) {
+      return UNKNOWN;
+    }
+  }
+  return FAILS;
+}
+
+static bool may_match(struct tests tests, struct holt_etf_reader term,
+                      unsigned *searches);
+
+/* The reader stays at the map, so later tests can follow an undecided one. */
+static enum verdict
+has_field(struct holt_etf_reader map, const uint8_t *test, unsigned *searches)
+{
+  struct tests tests = { test + TEST_HEAD, test + TEST_HEAD + test[1] };
+  const uint8_t *const key = next_test(&tests);
+  if (key == NULL || *searches == SEARCHES_MAX) {
+    return HOLDS;
+  }
+  ++*searches;
+  const uint8_t *pair;
+  const enum verdict found = find_field(&map, key, &pair);
+  return found == FAILS || (found == HOLDS && !may_match(tests, map, searches))
+           ? FAILS
+           : HOLDS;
+}
+
+static enum verdict
+run(struct holt_etf_reader *term, const uint8_t *test, unsigned *searches)
 {
   switch (test[0]) {
   case TEST_TUPLE:
@@ -117,46 +250,256 @@ run(struct holt_etf_reader *term, const uint8_t *test)
     return has_bytes(term, HOLT_ETF_BINARY, test + 2, test[1]);
   case TEST_RANGE:
     return test[1] == 8 ? is_in_range(term, test + 2) : UNKNOWN;
+  case TEST_FIELD:
+    return has_field(*term, test, searches);
   default:
     return skip(term);
   }
 }
 
 static bool
-may_match(const uint8_t *tests, size_t tests_size, const uint8_t *bytes,
-          size_t size)
+may_match(struct tests tests, struct holt_etf_reader term, unsigned *searches)
 {
-  struct holt_etf_reader term;
-  holt_etf_init(&term, bytes, size < READ_BYTES_MAX ? size : READ_BYTES_MAX);
   enum verdict verdict = HOLDS;
-  for (size_t at = 0;
-       verdict == HOLDS && left(&term) >= 2 && at + 2 <= tests_size &&
-       at + 2 + tests[at + 1] <= tests_size;
-       at += 2u + tests[at + 1]) {
-    verdict = run(&term, tests + at);
+  while (verdict == HOLDS && left(&term) >= 2) {
+    const uint8_t *const test = next_test(&tests);
+    verdict = test == NULL ? UNKNOWN : run(&term, test, searches);
   }
   return verdict != FAILS;
 }
 
-bool
-nif_sieve_passes(const uint8_t *sieve, size_t size,
-                 const struct holt_view *view)
+/* A local process is on this node, whatever that was called when it came. */
+static bool
+pid_passes(const uint8_t *test, const struct holt_view *view)
+{
+  if (test[0] == TEST_PID) {
+    return test[1] != 4 || (uint32_t)int32_at(test + TEST_HEAD) == view->id;
+  }
+  if (view->local) {
+    return test[0] == TEST_THIS_NODE;
+  }
+  return view->node_size == test[1] &&
+         memcmp(view->node, test + TEST_HEAD, test[1]) == 0;
+}
+
+static bool
+may_hold(struct tests tests, const struct holt_view *view)
+{
+  const uint8_t *test = next_test(&tests);
+  while (test != NULL && pid_passes(test, view)) {
+    test = next_test(&tests);
+  }
+  return test == NULL;
+}
+
+struct clause {
+  struct tests pid;
+  struct tests key;
+  struct tests value;
+};
+
+/* False: there is none left. */
+static bool
+next_clause(struct tests *sieve, struct clause *clause)
+{
+  const uint8_t *const head = sieve->at;
+  const size_t size = (size_t)(sieve->end - head);
+  if (size < CLAUSE_HEAD ||
+      size - CLAUSE_HEAD < (size_t)head[0] + head[1] + head[2]) {
+    return false;
+  }
+  const uint8_t *const pid = head + CLAUSE_HEAD;
+  const uint8_t *const key = pid + head[0];
+  const uint8_t *const value = key + head[1];
+  sieve->at = value + head[2];
+  *clause =
+    (struct clause){ { pid, key }, { key, value }, { value, sieve->at } };
+  return true;
+}
+
+static struct tests
+tests_of(const ErlNifBinary *bytes)
+{
+  return (struct tests){ bytes->data, bytes->data + bytes->size };
+}
+
+static struct holt_etf_reader
+reader_of(const uint8_t *bytes, size_t size, size_t size_max)
+{
+  return (struct holt_etf_reader){ .at = bytes,
+                                   .end = bytes +
+                                          (size < size_max ? size : size_max) };
+}
+
+/* The term in a stored value. */
+static struct holt_etf_reader
+value_of(const uint8_t *bytes, size_t size, size_t size_max)
 {
   static const uint8_t undefined[] = {
-    VERSION_TAG, SMALL_ATOM_UTF8_TAG, 9, 'u', 'n', 'd', 'e', 'f', 'i', 'n', 'e',
-    'd'
+    SMALL_ATOM_UTF8_TAG, 9, 'u', 'n', 'd', 'e', 'f', 'i', 'n', 'e', 'd'
   };
-  const uint8_t *const value = view->value_size > 0 ? view->value : undefined;
-  const size_t value_size =
-    view->value_size > 0 ? view->value_size : sizeof undefined;
-  while (size >= 2 && size - 2 >= (size_t)sieve[0] + sieve[1]) {
-    const uint8_t *const tests = sieve + 2;
-    if (may_match(tests, sieve[0], view->key, view->key_size) &&
-        may_match(tests + sieve[0], sieve[1], value + 1, value_size - 1)) {
+  return size > 0 ? reader_of(bytes + 1, size - 1, size_max)
+                  : reader_of(undefined, sizeof undefined, size_max);
+}
+
+/*--------------------------------------------------------------------
+ * Rows */
+
+bool
+nif_sieve_of(ErlNifEnv *env, ERL_NIF_TERM term, struct nif_sieve *sieve)
+{
+  int arity;
+  const ERL_NIF_TERM *parts;
+  if (enif_get_tuple(env, term, &arity, &parts) == 0 || arity != 3) {
+    return false;
+  }
+  sieve->bare = parts[1] == nif_atoms.bare;
+  return (sieve->bare || parts[1] == nif_atoms.terms) &&
+         enif_inspect_binary(env, parts[2], &sieve->tests) != 0 &&
+         sieve->tests.size <= SIEVE_BYTES_MAX;
+}
+
+bool
+nif_sieve_passes(const struct nif_sieve *sieve, const struct holt_view *view)
+{
+  if (sieve->tests.size <= CLAUSE_HEAD) {
+    return true; /* It has no tests. */
+  }
+  const struct holt_etf_reader key =
+    reader_of(view->key, view->key_size, SIEVE_READ_BYTES);
+  const struct holt_etf_reader value =
+    value_of(view->value, view->value_size, SIEVE_READ_BYTES);
+  struct tests clauses = tests_of(&sieve->tests);
+  struct clause clause;
+  unsigned searches = 0;
+  while (next_clause(&clauses, &clause)) {
+    if (may_hold(clause.pid, view) && may_match(clause.key, key, &searches) &&
+        may_match(clause.value, value, &searches)) {
       return true;
     }
-    size -= 2u + sieve[0] + sieve[1];
-    sieve = tests + sieve[0] + sieve[1];
   }
   return false;
+}
+
+/*--------------------------------------------------------------------
+ * Copies of large values */
+
+/* Reports the work of reading a value.  False: it needs a dirty scheduler. */
+static bool
+may_read_here(ErlNifEnv *env, const ErlNifBinary *value)
+{
+  if (!nif_on_normal_scheduler()) {
+    return true;
+  }
+  if (value->size > DIRTY_BYTES) {
+    return false;
+  }
+  (void)enif_consume_timeslice(env, 1 + (int)(value->size / PERCENT_BYTES));
+  return true;
+}
+
+static bool
+arguments_of(ErlNifEnv *env, const ERL_NIF_TERM argv[], ErlNifBinary *value,
+             ErlNifBinary *tests)
+{
+  return enif_inspect_binary(env, argv[0], value) != 0 &&
+         enif_inspect_binary(env, argv[1], tests) != 0 &&
+         tests->size <= SIEVE_BYTES_MAX;
+}
+
+/* may_match(ValueBin, Sieve) -> boolean(). */
+ERL_NIF_TERM
+nif_may_match(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  ErlNifBinary value;
+  ErlNifBinary sieve;
+  if (!arguments_of(env, argv, &value, &sieve)) {
+    return enif_make_badarg(env);
+  }
+  const struct holt_etf_reader term =
+    value_of(value.data, value.size, SIZE_MAX);
+  struct tests clauses = tests_of(&sieve);
+  struct clause clause;
+  unsigned searches = 0;
+  while (next_clause(&clauses, &clause)) {
+    if (clause.value.at == clause.value.end) {
+      return nif_atoms.is_true;
+    }
+    if (!may_read_here(env, &value)) {
+      return nif_go_dirty(env, "may_match", nif_may_match, argc, argv);
+    }
+    if (may_match(clause.value, term, &searches)) {
+      return nif_atoms.is_true;
+    }
+  }
+  return nif_atoms.is_false;
+}
+
+/* Pairs of an encoded map. */
+struct pairs {
+  size_t count;
+  size_t size;
+  struct holt_etf_reader each[KEYS_MAX];
+};
+
+/* Adds the pair of this key, if the map has it.  False: that is not known. */
+static bool
+add_pair(struct pairs *pairs, struct holt_etf_reader term, const uint8_t *key)
+{
+  const uint8_t *start = NULL;
+  const enum verdict found = find_field(&term, key, &start);
+  if (found == FAILS) {
+    return true;
+  }
+  if (found == UNKNOWN || skip(&term) != HOLDS || pairs->count == KEYS_MAX) {
+    return false;
+  }
+  pairs->each[pairs->count++] =
+    (struct holt_etf_reader){ .at = start, .end = term.at };
+  pairs->size += (size_t)(term.at - start);
+  return true;
+}
+
+static ERL_NIF_TERM
+encoded_map(ErlNifEnv *env, const struct pairs *pairs)
+{
+  const uint8_t head[] = {
+    VERSION_TAG, MAP_TAG, 0, 0, 0, (uint8_t)pairs->count
+  };
+  ERL_NIF_TERM map;
+  uint8_t *at = enif_make_new_binary(env, sizeof head + pairs->size, &map);
+  memcpy(at, head, sizeof head);
+  at += sizeof head;
+  for (size_t i = 0; i < pairs->count; i++) {
+    memcpy(at, pairs->each[i].at, left(&pairs->each[i]));
+    at += left(&pairs->each[i]);
+  }
+  return map;
+}
+
+/* with_fields(ValueBin, Keys) -> ValueBin. */
+ERL_NIF_TERM
+nif_with_fields(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  ErlNifBinary value;
+  ErlNifBinary bytes;
+  if (!arguments_of(env, argv, &value, &bytes)) {
+    return enif_make_badarg(env);
+  }
+  const struct holt_etf_reader map = value_of(value.data, value.size, SIZE_MAX);
+  if (left(&map) < MAP_HEAD || map.at[0] != MAP_TAG) {
+    return argv[0];
+  }
+  struct tests keys = tests_of(&bytes);
+  struct pairs pairs = { .count = 0 };
+  for (const uint8_t *key = next_test(&keys); key != NULL;
+       key = next_test(&keys)) {
+    if (!may_read_here(env, &value)) {
+      return nif_go_dirty(env, "with_fields", nif_with_fields, argc, argv);
+    }
+    if (!add_pair(&pairs, map, key)) {
+      return argv[0];
+    }
+  }
+  return encoded_map(env, &pairs);
 }

@@ -8,11 +8,27 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <erl_nif.h>
 #include <holt/replica.h>
+
+/* Of a row's key and of its value, so many bytes are read. */
+#define SIEVE_READ_BYTES 256u
+
+struct nif_sieve {
+  ErlNifBinary tests; /* Empty: none. */
+  bool bare;          /* The values are not wanted. */
+};
+
+/* Reads {sieve, terms | bare, Bin}. */
+bool nif_sieve_of(ErlNifEnv *env, ERL_NIF_TERM term, struct nif_sieve *sieve);
 
 /* Returns false only if the row fails every clause.  The cost is bounded by the
  * size of the sieve, whatever the size of the row. */
-bool nif_sieve_passes(const uint8_t *sieve, size_t size,
+bool nif_sieve_passes(const struct nif_sieve *sieve,
                       const struct holt_view *view);
+
+ERL_NIF_TERM nif_may_match(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_with_fields(ErlNifEnv *env, int argc,
+                             const ERL_NIF_TERM argv[]);
 
 #endif /* HOLT_NIF_SIEVE_H */

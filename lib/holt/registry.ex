@@ -761,7 +761,7 @@ defmodule Holt.Registry do
   """
   @spec processes(registry()) :: %{key() => {pid()}}
   def processes(registry) do
-    :holt_registry.fold(registry, fn {key, pid, _}, map -> Map.put(map, key, {pid}) end, %{})
+    registry |> select([{{:"$1", :"$2", :_}, [], [{{:"$1", {{:"$2"}}}}]}]) |> Map.new()
   end
 
   ## Data of the registry itself

@@ -11,10 +11,14 @@
 %%   holt_nif:read, when the specification names its keys
 %% '''
 %%
+%% A large value is decoded only if it may match ({@link holt_sieve}), and of a map only the fields
+%% that the specification uses ({@link holt_value_use}).
+%%
 %% What comes or goes while somebody reads may be there or not.
 -module(holt_read).
 
 -export([lookup/2, encoded/2, pids/3, some/4, one/3, values/3, fold/4, list/2]).
+-export([holders/2, is_held/2, first/2]).
 -export([match/4, count_match/4, matching/3, select/2, count_select/2]).
 -export([living_holder/2, has_exited/1]).
 %% Of a map
@@ -23,11 +27,19 @@
 %% More entries than any key has.
 -define(ALL, (1 bsl 40)).
 
+%% What a match specification needs of the entries.
+-record(needs, {
+    sieve :: binary(),
+    values :: terms | bare,
+    %% The only keys that it uses of a map, from holt_sieve:keys/1.
+    fields :: binary() | none
+}).
+
 -record(spec, {
     compiled :: ets:comp_match_spec(),
     %% The keys that it can match, when it names them.
     keys :: all | [term()],
-    reads_values :: boolean()
+    needs :: #needs{}
 }).
 
 -type spec() :: #spec{}.
@@ -44,7 +56,42 @@ lookup(Name, Key) ->
         Other -> Other
     end.
 
-%% @doc Returns the same entries, with their values as they are stored.
+%% @doc Returns the first entry of {@link lookup/2}, if there is one, without reading the others.
+-spec first(atom(), Key :: term()) -> [{pid(), Value :: term()}] | invalid().
+first(Name, Key) ->
+    case holt_nif:read(Name, Key) of
+        {mixed, [Entry | _]} -> decode(Name, [Entry]);
+        [Entry | _] -> [Entry];
+        many -> some(Name, Key, all, 1);
+        Other -> Other
+    end.
+
+%% @doc Returns the living processes that have a key, without reading their values.
+-spec holders(atom(), Key :: term()) -> [pid()] | invalid().
+holders(Name, Key) ->
+    holders(Name, Key, ?ALL).
+
+-spec is_held(atom(), Key :: term()) -> boolean() | invalid().
+is_held(Name, Key) ->
+    case holders(Name, Key, 1) of
+        {invalid, Cause} -> {invalid, Cause};
+        Pids -> Pids =/= []
+    end.
+
+-spec holders(atom(), Key :: term(), Max :: pos_integer()) -> [pid()] | invalid().
+holders(Name, Key, Max) ->
+    case holt_nif:whereis(Name, Key) of
+        Pid when is_pid(Pid) -> [Pid];
+        undefined -> [];
+        {invalid, duplicate_keys} -> pids_of(rows(Name, Key, bare, all, Max));
+        {invalid, Cause} -> {invalid, Cause}
+    end.
+
+-spec pids_of([{pid(), term()}] | invalid()) -> [pid()] | invalid().
+pids_of({invalid, Cause}) -> {invalid, Cause};
+pids_of(Entries) -> [Pid || {Pid, _} <- Entries].
+
+%% @doc Returns the entries of {@link lookup/2}, with their values as they are stored.
 -spec encoded(atom(), Key :: term()) -> [{pid(), Value :: binary()}] | invalid().
 encoded(Name, Key) ->
     case holt_nif:lookup(Name, Key) of
@@ -101,9 +148,26 @@ fold(Name, Filter, Fun, Acc) ->
 -spec match(atom(), Key :: term(), Pattern :: term(), Guards :: term()) ->
     [{pid(), Value :: term()}] | invalid().
 match(Name, Key, Pattern, Guards) ->
-    case lookup(Name, Key) of
-        {invalid, Cause} -> {invalid, Cause};
-        Found -> matching(Found, Pattern, Guards)
+    match(Name, Key, Pattern, Guards, ['$_']).
+
+%% The values are complete only as far as the body uses them.
+-spec match(atom(), Key :: term(), Pattern :: term(), Guards :: term(), Body :: [term()]) ->
+    [{pid(), Value :: term()}] | invalid().
+match(Name, Key, Pattern, Guards, Body) ->
+    case holt_nif:read(Name, Key) of
+        {invalid, Cause} ->
+            {invalid, Cause};
+        Decoded when is_list(Decoded) ->
+            matching(Decoded, Pattern, Guards);
+        Large ->
+            %% Only a valid specification has needs.
+            case matching([], Pattern, Guards) of
+                [] ->
+                    Needs = needs([{{'_', '_', Pattern}, Guards, Body}]),
+                    matching(candidates(Large, Name, Key, Needs), Pattern, Guards);
+                {invalid, Cause} ->
+                    {invalid, Cause}
+            end
     end.
 
 %% @doc How many have?
@@ -112,14 +176,16 @@ match(Name, Key, Pattern, Guards) ->
 count_match(Name, Key, '_', []) ->
     holt_nif:count_key(Name, Key);
 count_match(Name, Key, Pattern, Guards) ->
-    case match(Name, Key, Pattern, Guards) of
+    case match(Name, Key, Pattern, Guards, [true]) of
         {invalid, Cause} -> {invalid, Cause};
         Found -> length(Found)
     end.
 
 %% @doc The pairs of which the second element is of this form.
--spec matching([{First, Second}], Pattern :: term(), Guards :: term()) ->
+-spec matching([{First, Second}] | invalid(), Pattern :: term(), Guards :: term()) ->
     [{First, Second}] | {invalid, holt_error:cause()}.
+matching({invalid, Cause}, _Pattern, _Guards) ->
+    {invalid, Cause};
 matching(Pairs, Pattern, Guards) ->
     case compile([{{'_', Pattern}, Guards, ['$_']}]) of
         {ok, Compiled} ->
@@ -191,8 +257,10 @@ fold_pairs(Name, Fun, Acc) ->
 %%--------------------------------------------------------------------
 %% Internal
 
--spec rows(atom(), Key :: term(), terms | bytes | pids, all | own, Max :: non_neg_integer()) ->
-    [term()] | invalid().
+-spec rows(atom(), Key :: term(), What, all | own, Max :: non_neg_integer()) ->
+    [term()] | invalid()
+when
+    What :: terms | bytes | bare | pids.
 rows(Name, Key, What, Whose, Max) ->
     Read = fun(Left, Slice) ->
         decoded(Name, holt_nif:rows(Name, Key, What, Whose, Left, Slice))
@@ -239,14 +307,16 @@ slices(Next, Fun, Acc, Cursor) ->
 -spec run(atom(), term(), fun(([term()], Acc) -> Acc), Acc) -> Acc | invalid().
 run(Name, Terms, Fun, Acc) ->
     case spec(Terms) of
-        {ok, #spec{keys = all, reads_values = ReadsValues} = Spec} ->
+        {ok, #spec{keys = all, needs = Needs} = Spec} ->
             Each = fun(Slice, A) -> Fun(run(Slice, Spec), A) end,
-            Filter = filter(ReadsValues, holt_sieve:new(Terms)),
-            answer(slices(names(Name, Filter), Each, Acc, 0));
-        {ok, #spec{keys = Keys} = Spec} ->
+            Next = fun(Cursor) ->
+                decoded(Name, sifted(holt_nif:next(Name, Cursor, filter(Needs)), Needs))
+            end,
+            answer(slices(Next, Each, Acc, 0));
+        {ok, #spec{keys = Keys, needs = Needs} = Spec} ->
             case holt_nif:count(Name) of
                 {invalid, Cause} -> {invalid, Cause};
-                _ -> Fun(run(lists:append([entries(Name, Key, Spec) || Key <- Keys]), Spec), Acc)
+                _ -> Fun(run(lists:append([entries(Name, Key, Needs) || Key <- Keys]), Spec), Acc)
             end;
         {invalid, Cause} ->
             {invalid, Cause}
@@ -256,23 +326,69 @@ run(Name, Terms, Fun, Acc) ->
 run(Names, #spec{compiled = Compiled}) ->
     ets:match_spec_run(Names, Compiled).
 
--spec filter(ReadsValues :: boolean(), Sieve :: binary() | none) -> holt_nif:filter().
-filter(true, none) -> terms;
-filter(false, none) -> bare;
-filter(true, Sieve) -> {sieve, terms, Sieve};
-filter(false, Sieve) -> {sieve, bare, Sieve}.
+-spec needs(ets:match_spec()) -> #needs{}.
+needs(Terms) ->
+    Sieve = holt_sieve:new(Terms),
+    case holt_value_use:of_spec(Terms) of
+        nothing -> #needs{sieve = Sieve, values = bare, fields = none};
+        {fields, Keys} -> #needs{sieve = Sieve, values = terms, fields = holt_sieve:keys(Keys)};
+        whole -> #needs{sieve = Sieve, values = terms, fields = none}
+    end.
+
+-spec filter(#needs{}) -> terms | bare | {sieve, terms | bare, binary()}.
+filter(#needs{sieve = Sieve, values = Values, fields = Fields}) ->
+    case Fields =:= none andalso holt_sieve:is_open(Sieve) of
+        true -> Values;
+        false -> {sieve, Values, Sieve}
+    end.
 
 %% Nobody has what is no key.
--spec entries(atom(), term(), spec()) -> [{term(), pid(), Value :: term()}].
-entries(Name, Key, #spec{reads_values = ReadsValues}) ->
-    Result =
-        case ReadsValues of
-            true -> lookup(Name, Key);
-            false -> encoded(Name, Key)
+-spec entries(atom(), term(), #needs{}) -> [{term(), pid(), Value :: term()}].
+entries(Name, Key, #needs{values = Values} = Needs) ->
+    Read =
+        case Values of
+            terms -> holt_nif:read(Name, Key);
+            bare -> holt_nif:lookup(Name, Key)
         end,
-    case Result of
+    case candidates(Read, Name, Key, Needs) of
         {invalid, _} -> [];
         Found -> [{Key, Pid, Value} || {Pid, Value} <- Found]
+    end.
+
+%% Completes the native code's answer for a key, with the entries that may match.
+-spec candidates([tuple()] | {mixed, [tuple()]} | many | invalid(), atom(), term(), #needs{}) ->
+    [{pid(), Value :: term()}] | invalid().
+candidates({mixed, Entries}, Name, _Key, Needs) ->
+    decode(Name, sift(Entries, Needs));
+candidates(many, Name, Key, Needs) ->
+    Read = fun(Left, Slice) ->
+        decoded(Name, sifted(holt_nif:rows(Name, Key, filter(Needs), all, Left, Slice), Needs))
+    end,
+    read_rows(Read, ?ALL, [start], []);
+candidates(Complete, _Name, _Key, _Needs) ->
+    Complete.
+
+-spec sifted(Slice, #needs{}) -> Slice.
+sifted({{mixed, Entries}, Next}, Needs) -> {{mixed, sift(Entries, Needs)}, Next};
+sifted(Slice, _Needs) -> Slice.
+
+%% Drops the encoded values that cannot match, and trims the others.
+-spec sift([tuple()], #needs{}) -> [tuple()].
+sift([{Key, Pid, Binary, encoded} | Rest], Needs) ->
+    [{Key, Pid, Kept, encoded} || Kept <- needed(Binary, Needs)] ++ sift(Rest, Needs);
+sift([{Pid, Binary, encoded} | Rest], Needs) when is_binary(Binary) ->
+    [{Pid, Kept, encoded} || Kept <- needed(Binary, Needs)] ++ sift(Rest, Needs);
+sift([Entry | Rest], Needs) ->
+    [Entry | sift(Rest, Needs)];
+sift([], _Needs) ->
+    [].
+
+-spec needed(Value :: binary(), #needs{}) -> [binary()].
+needed(Value, #needs{sieve = Sieve, fields = Fields}) ->
+    case holt_nif:may_match(Value, Sieve) of
+        false -> [];
+        true when Fields =:= none -> [Value];
+        true -> [holt_nif:with_fields(Value, Fields)]
     end.
 
 -spec spec(term()) -> {ok, spec()} | {invalid, holt_error:cause()}.
@@ -281,11 +397,7 @@ spec(Terms) ->
         true ->
             case compile(Terms) of
                 {ok, Compiled} ->
-                    {ok, #spec{
-                        compiled = Compiled,
-                        keys = keys(Terms),
-                        reads_values = lists:any(fun reads_value/1, Terms)
-                    }};
+                    {ok, #spec{compiled = Compiled, keys = keys(Terms), needs = needs(Terms)}};
                 {error, Words} ->
                     {invalid, {bad_spec, Words}}
             end;
@@ -348,17 +460,3 @@ is_ground(Atom) when is_atom(Atom) -> not holt_sieve:is_variable(Atom);
 is_ground([Head | Tail]) -> is_ground(Head) andalso is_ground(Tail);
 is_ground(Tuple) when is_tuple(Tuple) -> is_ground(tuple_to_list(Tuple));
 is_ground(Term) -> not is_map(Term).
-
--spec reads_value(tuple()) -> boolean().
-reads_value({{Key, Pid, Value}, Guards, Body}) ->
-    case holt_sieve:is_variable(Value) of
-        true -> occurs(Value, [Key, Pid, Guards, Body]);
-        false -> Value =/= '_'
-    end orelse occurs('$_', [Guards, Body]) orelse occurs('$$', [Guards, Body]).
-
--spec occurs(atom(), term()) -> boolean().
-occurs(Atom, Atom) -> true;
-occurs(Atom, [Head | Tail]) -> occurs(Atom, Head) orelse occurs(Atom, Tail);
-occurs(Atom, Tuple) when is_tuple(Tuple) -> occurs(Atom, tuple_to_list(Tuple));
-occurs(Atom, Map) when is_map(Map) -> occurs(Atom, maps:to_list(Map));
-occurs(_, _) -> false.

@@ -3,25 +3,56 @@
 %% @doc Compiles a match specification into tests on stored bytes, so that a scan decodes only the
 %% entries that may match. The match specification still runs on those.
 %%
-%% A sieve has one part per clause: the sizes of the key's and the value's tests, then the tests.
-%% They follow the pattern depth first; each is a kind, a size and an argument.
+%% A sieve has one part per clause: the sizes of the pid's, the key's and the value's tests, then
+%% the tests. They follow the pattern depth first; each is a kind, a size and an argument. The
+%% argument of a field's test is the test of its key, and then those of its value.
+%%
+%% A scan holds the instance's lock, so it reads only the start of a large value, and returns a copy
+%% of its bytes. `holt_nif:may_match/2' then tests all of them, without the lock.
 -module(holt_sieve).
 
--export([new/1, is_variable/1]).
+-export([new/1, is_open/1, keys/1, is_variable/1, constant/1]).
 
 -define(CLAUSES_MAX, 8).
+-define(KEYS_MAX, 8).
 -define(INT_MIN, -16#80000000).
 -define(INT_MAX, 16#7fffffff).
 
--type test() :: any | {tuple, byte()} | {atom | binary, binary()} | {range, integer(), integer()}.
+%% A clause without tests.
+-define(OPEN, <<0, 0, 0>>).
 
-%% @doc Returns the sieve of a valid specification, or `none' if it would reject nothing.
--spec new(ets:match_spec()) -> binary() | none.
+-type test() ::
+    any
+    | {tuple, byte()}
+    | {atom | binary, binary()}
+    | {range, integer(), integer()}
+    | {field, Key :: test(), [test()]}
+    | {pid, Number :: binary()}
+    | {node, IsThisNode :: boolean(), Name :: binary()}.
+%% What must be true for a guard to succeed.
+-type condition() :: {Operator :: term(), Left :: term(), Right :: term()}.
+
+%% @doc Returns the sieve of a valid specification.
+-spec new(ets:match_spec()) -> binary().
 new(Spec) ->
     Parts = [clause(Clause) || length(Spec) =< ?CLAUSES_MAX, Clause <- Spec],
-    case Parts =:= [] orelse lists:member(<<0, 0>>, Parts) of
-        true -> none;
+    case Parts =:= [] orelse lists:member(?OPEN, Parts) of
+        true -> ?OPEN;
         false -> iolist_to_binary(Parts)
+    end.
+
+%% @doc Returns whether a sieve rejects nothing.
+-spec is_open(binary()) -> boolean().
+is_open(Sieve) ->
+    Sieve =:= ?OPEN.
+
+%% @doc Returns the tests for these keys of a map, or `none' if they are too many or too complex.
+-spec keys([term()]) -> binary() | none.
+keys(Keys) ->
+    Tests = lists:usort([key(Key) || Key <- Keys]),
+    case length(Tests) > ?KEYS_MAX orelse lists:member(any, Tests) of
+        true -> none;
+        false -> iolist_to_binary([bytes(Test) || Test <- Tests])
     end.
 
 %% @doc Returns whether a term is a numbered variable of a match specification.
@@ -34,12 +65,53 @@ is_variable(Atom) when is_atom(Atom) ->
 is_variable(_) ->
     false.
 
+%% @doc Returns the term that an expression of a guard or a body stands for, if it is a plain one.
+-spec constant(Expression :: term()) -> {ok, term()} | error.
+constant({const, Term}) ->
+    {ok, Term};
+constant(Term) when is_number(Term); is_binary(Term); is_pid(Term) ->
+    {ok, Term};
+constant(Atom) when is_atom(Atom) ->
+    case atom_to_list(Atom) of
+        "$" ++ _ -> error;
+        _ -> {ok, Atom}
+    end;
+constant(_) ->
+    error.
+
 -spec clause(tuple()) -> binary().
-clause({{Key, _Pid, Value}, Guards, _Body}) ->
-    Facts = lists:flatmap(fun facts/1, Guards),
-    OfKey = encode(tests(Key, Facts)),
-    OfValue = encode(unless_encoded(tests(Value, Facts))),
-    <<(byte_size(OfKey)), (byte_size(OfValue)), OfKey/binary, OfValue/binary>>.
+clause({{Key, Pid, Value}, Guards, _Body}) ->
+    Conditions = lists:flatmap(fun conditions/1, Guards),
+    Facts = lists:flatmap(fun facts/1, Conditions),
+    Parts = [
+        encode(pid_tests(Pid, Conditions)),
+        encode(tests(Key, Facts)),
+        encode(unless_encoded(tests(Value, Facts)))
+    ],
+    iolist_to_binary([[byte_size(Part) || Part <- Parts], Parts]).
+
+-spec pid_tests(Pattern :: term(), [condition()]) -> [test()].
+pid_tests(Pid, _Conditions) when is_pid(Pid) ->
+    [pid(Pid)];
+pid_tests(Pattern, Conditions) ->
+    Equal = [
+        {Left, Term}
+     || is_variable(Pattern),
+        {Operator, Left, Right} <- Conditions,
+        Operator =:= '=:=' orelse Operator =:= '==',
+        {ok, Term} <- [constant(Right)]
+    ],
+    [pid(Pid) || {Left, Pid} <- Equal, Left =:= Pattern, is_pid(Pid)] ++
+        [
+            {node, Node =:= node(), Name}
+         || {{node, Of}, Node} <- Equal, Of =:= Pattern, {atom, Name} <- [equals(Node)]
+        ].
+
+%% The external format of a pid ends with its number, its serial and its node's creation.
+-spec pid(pid()) -> test().
+pid(Pid) ->
+    Bytes = term_to_binary(Pid),
+    {pid, binary:part(Bytes, byte_size(Bytes) - 12, 4)}.
 
 %% A value that this node cannot decode reads as `{holt_encoded, Bytes}', whatever is stored.
 -spec unless_encoded([test()]) -> [test()].
@@ -54,11 +126,30 @@ tests(Tuple, Facts) when is_tuple(Tuple), tuple_size(Tuple) < 256 ->
     [{tuple, tuple_size(Tuple)} | lists:append(Elements)];
 tests('_', _Facts) ->
     [any];
+%% The test of a field does not step over the map, so a last one has to.
+tests(Map, Facts) when is_map(Map) ->
+    Fields = [field(Key, tests(Value, Facts)) || {Key, Value} <- maps:to_list(Map)],
+    lists:append(Fields) ++ [any];
 tests(Pattern, Facts) ->
     case is_variable(Pattern) of
-        true -> [lists:foldl(fun both/2, any, proplists:get_all_values(Pattern, Facts))];
-        false -> [equals(Pattern)]
+        true ->
+            IsField = fun(Test) -> element(1, Test) =:= field end,
+            {Fields, Others} = lists:partition(IsField, proplists:get_all_values(Pattern, Facts)),
+            Fields ++ [lists:foldl(fun both/2, any, Others)];
+        false ->
+            [equals(Pattern)]
     end.
+
+-spec field(Key :: term(), [test()]) -> [test()].
+field(Key, Tests) ->
+    case key(Key) of
+        any -> [];
+        Test -> [{field, Test, Tests}]
+    end.
+
+-spec key(term()) -> test().
+key(Key) when is_atom(Key); is_binary(Key) -> equals(Key);
+key(_Other) -> any.
 
 -spec both(test(), test()) -> test().
 both({range, Low, High}, {range, Min, Max}) -> {range, max(Low, Min), min(High, Max)};
@@ -85,18 +176,34 @@ equals(_) ->
 range(Low, High) ->
     {range, min(max(Low, ?INT_MIN), ?INT_MAX), max(min(High, ?INT_MAX), ?INT_MIN)}.
 
-%% What a guard requires of single variables.
--spec facts(Guard :: term()) -> [{atom(), test()}].
-facts(Guard) when element(1, Guard) =:= 'andalso'; element(1, Guard) =:= 'and' ->
-    lists:flatmap(fun facts/1, tl(tuple_to_list(Guard)));
-facts({Operator, Left, Right}) ->
-    [{Left, compared(Operator, Right)} || is_variable(Left)] ++
-        [{Right, compared(mirrored(Operator), Left)} || is_variable(Right)];
-facts(_) ->
+%% Each comparison is listed from both sides.
+-spec conditions(Guard :: term()) -> [condition()].
+conditions(Guard) when element(1, Guard) =:= 'andalso'; element(1, Guard) =:= 'and' ->
+    lists:flatmap(fun conditions/1, tl(tuple_to_list(Guard)));
+conditions({Operator, Left, Right}) ->
+    [{Operator, Left, Right}, {mirrored(Operator), Right, Left}];
+conditions(_) ->
     [].
 
+%% What a condition requires of a single variable.
+-spec facts(condition()) -> [{atom(), test()}].
+facts({Operator, Left, Right}) ->
+    [
+        Fact
+     || {ok, Term} <- [constant(Right)],
+        Test <- [compared(Operator, Term)],
+        Test =/= any,
+        Fact <- facts(Left, Test)
+    ].
+
+-spec facts(Expression :: term(), test()) -> [{atom(), test()}].
+facts({map_get, Key, Map}, Test) ->
+    Fields = [Field || {ok, Term} <- [constant(Key)], Field <- field(Term, [Test])],
+    [Fact || Field <- Fields, Fact <- facts(Map, Field)];
+facts(Expression, Test) ->
+    [{Expression, Test} || is_variable(Expression)].
+
 -spec compared(Operator :: term(), Operand :: term()) -> test().
-compared(Operator, {const, Term}) -> compared(Operator, hd([Term || not is_tuple(Term)] ++ [[]]));
 compared(Operator, Term) when Operator =:= '=:='; Operator =:= '==' -> equals(Term);
 compared('<', Bound) when is_integer(Bound) -> range(?INT_MIN, Bound - 1);
 compared('=<', Bound) when is_integer(Bound) -> range(?INT_MIN, Bound);
@@ -126,6 +233,14 @@ fit(_, Bytes) ->
 -spec bytes(test()) -> binary().
 bytes(any) -> <<0, 0>>;
 bytes({tuple, Arity}) -> <<1, 1, Arity>>;
-bytes({atom, Name}) -> <<2, (byte_size(Name)), Name/binary>>;
-bytes({binary, Bytes}) -> <<3, (byte_size(Bytes)), Bytes/binary>>;
-bytes({range, Low, High}) -> <<4, 8, Low:32, High:32>>.
+bytes({atom, Name}) -> sized(2, Name);
+bytes({binary, Bytes}) -> sized(3, Bytes);
+bytes({range, Low, High}) -> <<4, 8, Low:32, High:32>>;
+bytes({field, Key, Tests}) -> sized(5, encode([Key | Tests]));
+bytes({pid, Number}) -> sized(6, Number);
+bytes({node, true, Name}) -> sized(7, Name);
+bytes({node, false, Name}) -> sized(8, Name).
+
+-spec sized(Kind :: byte(), Argument :: binary()) -> binary().
+sized(Kind, Argument) ->
+    <<Kind, (byte_size(Argument)), Argument/binary>>.
