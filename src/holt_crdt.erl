@@ -305,7 +305,7 @@ await_copy(Name, Seq, Deadline) ->
 %% '''
 -spec count(map_name()) -> non_neg_integer().
 count(Map) ->
-    ?ANSWER(holt_nif:size(read_all(Map)), [Map]).
+    ?ANSWER(holt_map_access:count(name(Map)), [Map]).
 
 %% @doc Returns all `{Key, Value}' entries in no particular order.
 %%

@@ -294,6 +294,24 @@ nif_newness(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return answer;
 }
 
+/* newness_and_size(Name) -> {Newness, N} | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_newness_and_size(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  ERL_NIF_TERM answer;
+  struct nif_instance *const instance =
+    nif_read_begin_of(env, argv[0], NIF_MAP, &answer);
+  if (instance == NULL) {
+    return answer;
+  }
+  answer =
+    enif_make_tuple2(env, newness(env, instance),
+                     enif_make_uint64(env, holt_map_count(instance->replica)));
+  nif_read_end(instance);
+  return answer;
+}
+
 /* As in read/2, large values are left to the caller.  `again` is the NIF. */
 static ERL_NIF_TERM
 get_entry(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[], nif_fn again)

@@ -14,6 +14,7 @@
 
 %% For the process that reads
 -export([note_key/2, note_all/1, note_miss/2, note_all_missed/1, renew/2, basis/2]).
+-export([has_noted_all/1]).
 %% For keepers, and their check
 -export([reset/2, of_child/3, of_process/1, maps/1, has_missed/1, of_key/3]).
 
@@ -45,6 +46,14 @@ note_key(Map, Key) ->
 -spec note_all(Map :: term()) -> ok.
 note_all(Map) ->
     note(Map, all).
+
+%% @doc Returns whether {@link note_all/1} has nothing left to do.
+-spec has_noted_all(Map :: term()) -> boolean().
+has_noted_all(Map) ->
+    case get(?READS) of
+        {_, #{Map := #{all := _}}} -> true;
+        _ -> false
+    end.
 
 -spec note(Map :: term(), scope()) -> ok.
 note(Map, Scope) ->

@@ -15,7 +15,7 @@
 %% The native code tells when any of this may apply, so the usual read or write is one call.
 -module(holt_map_access).
 
--export([get/2, before_scan/1, put/3, delete/2]).
+-export([get/2, count/1, before_scan/1, put/3, delete/2]).
 -export([get_meta/2, put_meta/3, delete_meta/2]).
 %% For the map store, which has its own rules for new nodes and for two copies
 -export([get_stored/2, delete_stored/2]).
@@ -71,6 +71,20 @@ after_wait(Found, _Map, _Key) -> Found.
 missed(Map, Key) ->
     ok = holt_map_reads:note_miss(Map, Key),
     error.
+
+%% A process's first count takes its mark, which must come after a wait and before the read.
+-spec count(Map :: term()) -> non_neg_integer() | holt_nif:invalid().
+count(Map) ->
+    case holt_map_reads:has_noted_all(Map) andalso holt_nif:newness_and_size(Map) of
+        {none, Size} ->
+            Size;
+        {alone, Size} ->
+            ok = holt_map_reads:note_all_missed(Map),
+            Size;
+        _FirstOrNewOrInvalid ->
+            ok = before_scan(Map),
+            holt_nif:size(Map)
+    end.
 
 %% @doc Returns when the calling process may read a map as a whole.
 -spec before_scan(Map :: term()) -> ok.
