@@ -5,7 +5,6 @@
 
 #include "nif_atoms.h"
 #include "nif_fault.h"
-#include "nif_sieve.h"
 
 /* How long a call goes on before it asks to be called again, and how much of
  * what a process may do in a row that is, if it takes this percentage. */
@@ -268,21 +267,25 @@ nif_view_is_of(ErlNifEnv *env, const struct holt_view *view, ERL_NIF_TERM pid)
 
 /* Of a call that may take its time, as many as it copies in a short one: the
  * caller's own decoding can be interrupted, and this cannot. */
+bool
+nif_values_have_room(const struct nif_values *values, size_t value_size)
+{
+  const size_t size = values->terms_size + value_size;
+  return (!values->small_only || value_size <= SMALL_VALUE_BYTES) &&
+         (size <= CALL_TERM_BYTES ||
+          (size <= CALL_VALUE_BYTES && !nif_on_normal_scheduler()));
+}
+
 static bool
 is_cheap(struct nif_values *values, const struct holt_view *view)
 {
   if (nif_value_is_binary(view->value, view->value_size)) {
     return true;
   }
-  if (values->sifted && view->value_size > SIEVE_READ_BYTES) {
+  if (!nif_values_have_room(values, view->value_size)) {
     return false;
   }
-  const size_t size = values->terms_size + view->value_size;
-  if (size > CALL_TERM_BYTES &&
-      (size > CALL_VALUE_BYTES || nif_on_normal_scheduler())) {
-    return false;
-  }
-  values->terms_size = size;
+  values->terms_size += view->value_size;
   return true;
 }
 

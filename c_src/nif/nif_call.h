@@ -41,6 +41,9 @@
  * sorted.  A binary only counts as above. */
 #define CALL_TERM_BYTES 8192u
 
+/* A value up to this size is decoded even if only a part of it is needed. */
+#define SMALL_VALUE_BYTES 256u
+
 struct nif_call {
   ErlNifEnv *env;
   struct nif_instance *instance;
@@ -126,9 +129,12 @@ ERL_NIF_TERM nif_go_dirty(ErlNifEnv *env, const char *name, nif_fn fn, int argc,
 struct nif_values {
   bool terms;        /* Not the bytes, as far as they are cheap to decode. */
   bool mixed;        /* Not all were. */
-  bool sifted;       /* The caller has yet to test the large ones. */
+  bool small_only;   /* The caller will trim the others. */
   size_t terms_size; /* Bytes that have been decoded. */
 };
+
+/* Whether this call may still decode a value of this size. */
+bool nif_values_have_room(const struct nif_values *values, size_t value_size);
 
 /* The parts of an entry and last its value: a tuple of them, into which the
  * value is put.  Bytes, where terms are wanted: one element longer, `encoded'

@@ -57,7 +57,7 @@ slice_row(void *user, const struct holt_view *view)
   if (visit->pids) {
     return add_pid(list, view);
   }
-  if (!nif_sieve_passes(&visit->sieve, view)) {
+  if (!nif_sieve_passes(&visit->sieve, &list->values, view)) {
     return true;
   }
   if (visit->bare) {
@@ -122,7 +122,7 @@ slice_term(ErlNifEnv *env, struct holt_slice *slice)
 /* rows(Name, Key, What, all | own, Max, start | Slice) ->
  *     {Rows, Slice | done} | lost | {invalid, Reason}.
  *
- * What: terms | bytes | bare | pids | {sieve, terms | bare, Bin}. */
+ * What: terms | bytes | bare | pids | {sieve, terms | mixed | bare, Bin}. */
 ERL_NIF_TERM
 nif_rows(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
@@ -145,7 +145,7 @@ nif_rows(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   nif_list_init(&visit.list, env, call.instance);
   const bool sifted = nif_sieve_of(env, argv[2], &visit.sieve);
   visit.bare = visit.sieve.bare || argv[2] == nif_atoms.bare;
-  visit.list.values.sifted = sifted;
+  visit.list.values.small_only = visit.sieve.small_only;
   visit.list.values.terms = sifted || argv[2] == nif_atoms.terms;
   if (!nif_read_lock(call.instance)) {
     return nif_call_closed(&call);

@@ -294,9 +294,9 @@ nif_newness(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return answer;
 }
 
-/* newness_and_size(Name) -> {Newness, N} | {invalid, Reason}. */
+/* size_if_old(Name) -> {HasMet, N} | false | {invalid, Reason}. */
 ERL_NIF_TERM
-nif_newness_and_size(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+nif_size_if_old(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
   (void)argc;
   ERL_NIF_TERM answer;
@@ -305,9 +305,11 @@ nif_newness_and_size(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   if (instance == NULL) {
     return answer;
   }
-  answer =
-    enif_make_tuple2(env, newness(env, instance),
-                     enif_make_uint64(env, holt_map_count(instance->replica)));
+  const struct holt_replica *const replica = instance->replica;
+  answer = new_for_ms(env, instance) > 0
+             ? nif_atoms.is_false
+             : enif_make_tuple2(env, nif_boolean(holt_map_has_met(replica)),
+                                enif_make_uint64(env, holt_map_count(replica)));
   nif_read_end(instance);
   return answer;
 }

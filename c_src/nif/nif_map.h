@@ -18,8 +18,8 @@ ERL_NIF_TERM nif_are_writes_watched(ErlNifEnv *env, int argc,
                                     const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_find(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_newness(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
-ERL_NIF_TERM nif_newness_and_size(ErlNifEnv *env, int argc,
-                                  const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_size_if_old(ErlNifEnv *env, int argc,
+                             const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_delete(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_size(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_restoring(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);

@@ -534,7 +534,7 @@ struct scan {
 };
 
 /* all | terms | bare | keys | {prefix | terms, Bin} |
- * {sieve, terms | bare, Bin}. */
+ * {sieve, terms | mixed | bare, Bin}. */
 static bool
 filter_of(ErlNifEnv *env, ERL_NIF_TERM term, struct scan *scan)
 {
@@ -600,7 +600,7 @@ list_name(void *user, const struct holt_view *view)
   struct nif_list *const list = &scan->base.list;
   ErlNifEnv *const env = list->env;
   ERL_NIF_TERM parts[ENTRY_PARTS_MAX];
-  if (!nif_sieve_passes(&scan->sieve, view) ||
+  if (!nif_sieve_passes(&scan->sieve, &list->values, view) ||
       (!view->local && !nif_view_found(env, list->instance, view))) {
     return true;
   }
@@ -673,7 +673,7 @@ nif_next(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   }
   nif_list_init(&scan.base.list, env, instance);
   scan.base.list.values.terms = scan.terms;
-  scan.base.list.values.sifted = scan.sieve.tests.size > 0;
+  scan.base.list.values.small_only = scan.sieve.small_only;
   scan.base.step = scan_step;
   answer =
     nif_scan_answer(&scan.base, instance, cursor, "next", nif_next, argc, argv);

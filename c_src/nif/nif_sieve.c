@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "nif_atoms.h"
-#include "nif_call.h"
 
 /* The most that holt_sieve:new/1 and holt_sieve:keys/1 make. */
 #define SIEVE_BYTES_MAX 6144u
@@ -354,21 +353,21 @@ nif_sieve_of(ErlNifEnv *env, ERL_NIF_TERM term, struct nif_sieve *sieve)
     return false;
   }
   sieve->bare = parts[1] == nif_atoms.bare;
-  return (sieve->bare || parts[1] == nif_atoms.terms) &&
+  sieve->small_only = parts[1] == nif_atoms.mixed;
+  return (sieve->bare || sieve->small_only || parts[1] == nif_atoms.terms) &&
          enif_inspect_binary(env, parts[2], &sieve->tests) != 0 &&
          sieve->tests.size <= SIEVE_BYTES_MAX;
 }
 
-bool
-nif_sieve_passes(const struct nif_sieve *sieve, const struct holt_view *view)
+/* A test that needs more than these bytes of the value passes. */
+static bool
+row_passes(const struct nif_sieve *sieve, const struct holt_view *view,
+           size_t value_bytes)
 {
-  if (sieve->tests.size <= CLAUSE_HEAD) {
-    return true; /* It has no tests. */
-  }
   const struct holt_etf_reader key =
-    reader_of(view->key, view->key_size, SIEVE_READ_BYTES);
+    reader_of(view->key, view->key_size, SMALL_VALUE_BYTES);
   const struct holt_etf_reader value =
-    value_of(view->value, view->value_size, SIEVE_READ_BYTES);
+    value_of(view->value, view->value_size, value_bytes);
   struct tests clauses = tests_of(&sieve->tests);
   struct clause clause;
   unsigned searches = 0;
@@ -378,6 +377,25 @@ nif_sieve_passes(const struct nif_sieve *sieve, const struct holt_view *view)
       return true;
     }
   }
+  return false;
+}
+
+bool
+nif_sieve_passes(const struct nif_sieve *sieve, struct nif_values *values,
+                 const struct holt_view *view)
+{
+  if (sieve->tests.size <= CLAUSE_HEAD) {
+    return true; /* It has no tests. */
+  }
+  if (!row_passes(sieve, view, SMALL_VALUE_BYTES)) {
+    return false;
+  }
+  if (sieve->bare || view->value_size <= SMALL_VALUE_BYTES ||
+      !nif_values_have_room(values, view->value_size) ||
+      row_passes(sieve, view, SIZE_MAX)) {
+    return true;
+  }
+  values->terms_size += view->value_size;
   return false;
 }
 

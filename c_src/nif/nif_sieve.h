@@ -11,20 +11,21 @@
 #include <erl_nif.h>
 #include <holt/replica.h>
 
-/* Of a row's key and of its value, so many bytes are read. */
-#define SIEVE_READ_BYTES 256u
+#include "nif_call.h"
 
 struct nif_sieve {
   ErlNifBinary tests; /* Empty: none. */
   bool bare;          /* The values are not wanted. */
+  bool small_only;    /* Only the small ones are wanted as terms. */
 };
 
-/* Reads {sieve, terms | bare, Bin}. */
+/* Reads {sieve, terms | mixed | bare, Bin}. */
 bool nif_sieve_of(ErlNifEnv *env, ERL_NIF_TERM term, struct nif_sieve *sieve);
 
-/* Returns false only if the row fails every clause.  The cost is bounded by the
- * size of the sieve, whatever the size of the row. */
-bool nif_sieve_passes(const struct nif_sieve *sieve,
+/* Returns false only if the row fails every clause.  It reads more than the
+ * start of a value only if the call has room to decode it, and uses up that
+ * room when it rejects the row. */
+bool nif_sieve_passes(const struct nif_sieve *sieve, struct nif_values *values,
                       const struct holt_view *view);
 
 ERL_NIF_TERM nif_may_match(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);

@@ -631,6 +631,9 @@ defmodule Holt.Registry do
   registry, and may or may not see concurrent changes. An invalid specification raises
   `ArgumentError`.
 
+  If values are large maps, return the fields that you need and not the whole value. The other
+  fields are then not decoded.
+
   ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Select)

@@ -38,8 +38,7 @@
 -record(spec, {
     compiled :: ets:comp_match_spec(),
     %% The keys that it can match, when it names them.
-    keys :: all | [term()],
-    needs :: #needs{}
+    keys :: all | [term()]
 }).
 
 -type spec() :: #spec{}.
@@ -307,16 +306,17 @@ slices(Next, Fun, Acc, Cursor) ->
 -spec run(atom(), term(), fun(([term()], Acc) -> Acc), Acc) -> Acc | invalid().
 run(Name, Terms, Fun, Acc) ->
     case spec(Terms) of
-        {ok, #spec{keys = all, needs = Needs} = Spec} ->
+        {ok, #spec{keys = all} = Spec} ->
+            Needs = needs(Terms),
             Each = fun(Slice, A) -> Fun(run(Slice, Spec), A) end,
             Next = fun(Cursor) ->
                 decoded(Name, sifted(holt_nif:next(Name, Cursor, filter(Needs)), Needs))
             end,
             answer(slices(Next, Each, Acc, 0));
-        {ok, #spec{keys = Keys, needs = Needs} = Spec} ->
+        {ok, #spec{keys = Keys} = Spec} ->
             case holt_nif:count(Name) of
                 {invalid, Cause} -> {invalid, Cause};
-                _ -> Fun(run(lists:append([entries(Name, Key, Needs) || Key <- Keys]), Spec), Acc)
+                _ -> Fun(run(lists:append([entries(Name, Key, Terms) || Key <- Keys]), Spec), Acc)
             end;
         {invalid, Cause} ->
             {invalid, Cause}
@@ -335,38 +335,41 @@ needs(Terms) ->
         whole -> #needs{sieve = Sieve, values = terms, fields = none}
     end.
 
--spec filter(#needs{}) -> terms | bare | {sieve, terms | bare, binary()}.
-filter(#needs{sieve = Sieve, values = Values, fields = Fields}) ->
-    case Fields =:= none andalso holt_sieve:is_open(Sieve) of
-        true -> Values;
-        false -> {sieve, Values, Sieve}
-    end.
+-spec filter(#needs{}) -> {sieve, terms | mixed | bare, binary()}.
+filter(#needs{sieve = Sieve, values = Values, fields = none}) -> {sieve, Values, Sieve};
+filter(#needs{sieve = Sieve}) -> {sieve, mixed, Sieve}.
 
 %% Nobody has what is no key.
--spec entries(atom(), term(), #needs{}) -> [{term(), pid(), Value :: term()}].
-entries(Name, Key, #needs{values = Values} = Needs) ->
+-spec entries(atom(), term(), ets:match_spec()) -> [{term(), pid(), Value :: term()}].
+entries(Name, Key, Terms) ->
     Read =
-        case Values of
-            terms -> holt_nif:read(Name, Key);
-            bare -> holt_nif:lookup(Name, Key)
+        case holt_value_use:of_spec(Terms) of
+            nothing -> holt_nif:lookup(Name, Key);
+            _Some -> holt_nif:read(Name, Key)
         end,
-    case candidates(Read, Name, Key, Needs) of
+    Result =
+        case Read of
+            Few when is_list(Few) -> Few;
+            {invalid, Cause} -> {invalid, Cause};
+            Large -> candidates(Large, Name, Key, needs(Terms))
+        end,
+    case Result of
         {invalid, _} -> [];
         Found -> [{Key, Pid, Value} || {Pid, Value} <- Found]
     end.
 
 %% Completes the native code's answer for a key, with the entries that may match.
--spec candidates([tuple()] | {mixed, [tuple()]} | many | invalid(), atom(), term(), #needs{}) ->
+-spec candidates({mixed, [tuple()]} | many, atom(), term(), #needs{}) ->
     [{pid(), Value :: term()}] | invalid().
+candidates({mixed, Entries}, _Name, _Key, #needs{values = bare}) ->
+    [{element(1, Entry), undefined} || Entry <- Entries];
 candidates({mixed, Entries}, Name, _Key, Needs) ->
     decode(Name, sift(Entries, Needs));
 candidates(many, Name, Key, Needs) ->
     Read = fun(Left, Slice) ->
         decoded(Name, sifted(holt_nif:rows(Name, Key, filter(Needs), all, Left, Slice), Needs))
     end,
-    read_rows(Read, ?ALL, [start], []);
-candidates(Complete, _Name, _Key, _Needs) ->
-    Complete.
+    read_rows(Read, ?ALL, [start], []).
 
 -spec sifted(Slice, #needs{}) -> Slice.
 sifted({{mixed, Entries}, Next}, Needs) -> {{mixed, sift(Entries, Needs)}, Next};
@@ -397,7 +400,7 @@ spec(Terms) ->
         true ->
             case compile(Terms) of
                 {ok, Compiled} ->
-                    {ok, #spec{compiled = Compiled, keys = keys(Terms), needs = needs(Terms)}};
+                    {ok, #spec{compiled = Compiled, keys = keys(Terms)}};
                 {error, Words} ->
                     {invalid, {bad_spec, Words}}
             end;

@@ -7,11 +7,11 @@
 %% the tests. They follow the pattern depth first; each is a kind, a size and an argument. The
 %% argument of a field's test is the test of its key, and then those of its value.
 %%
-%% A scan holds the instance's lock, so it reads only the start of a large value, and returns a copy
-%% of its bytes. `holt_nif:may_match/2' then tests all of them, without the lock.
+%% A scan holds the instance's lock, so of a value that is too large to decode there it reads only
+%% the start, and returns a copy. `holt_nif:may_match/2' then tests all of it, without the lock.
 -module(holt_sieve).
 
--export([new/1, is_open/1, keys/1, is_variable/1, constant/1]).
+-export([new/1, keys/1, is_variable/1, constant/1]).
 
 -define(CLAUSES_MAX, 8).
 -define(KEYS_MAX, 8).
@@ -40,11 +40,6 @@ new(Spec) ->
         true -> ?OPEN;
         false -> iolist_to_binary(Parts)
     end.
-
-%% @doc Returns whether a sieve rejects nothing.
--spec is_open(binary()) -> boolean().
-is_open(Sieve) ->
-    Sieve =:= ?OPEN.
 
 %% @doc Returns the tests for these keys of a map, or `none' if they are too many or too complex.
 -spec keys([term()]) -> binary() | none.

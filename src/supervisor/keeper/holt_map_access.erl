@@ -72,13 +72,14 @@ missed(Map, Key) ->
     ok = holt_map_reads:note_miss(Map, Key),
     error.
 
-%% A process's first count takes its mark, which must come after a wait and before the read.
+%% A process's first count takes its mark, which must come after a wait and before the read.  Later
+%% ones need only learn whether the map has met a peer.
 -spec count(Map :: term()) -> non_neg_integer() | holt_nif:invalid().
 count(Map) ->
-    case holt_map_reads:has_noted_all(Map) andalso holt_nif:newness_and_size(Map) of
-        {none, Size} ->
+    case holt_map_reads:has_noted_all(Map) andalso holt_nif:size_if_old(Map) of
+        {true, Size} ->
             Size;
-        {alone, Size} ->
+        {false, Size} ->
             ok = holt_map_reads:note_all_missed(Map),
             Size;
         _FirstOrNewOrInvalid ->

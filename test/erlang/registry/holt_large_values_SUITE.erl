@@ -24,7 +24,8 @@ init_per_testcase(_Case, Config) ->
     Config.
 
 end_per_testcase(_Case, _Config) ->
-    _ = [holt_registry:stop(Name) || Name <- [large_unique, large_duplicate], is_pid(whereis(Name))],
+    Names = [large_unique, large_duplicate],
+    _ = [holt_registry:stop(Name) || Name <- Names, is_pid(whereis(Name))],
     ok.
 
 random_queries_agree_with_ets(_Config) ->
@@ -74,8 +75,8 @@ only_matching_values_are_decoded(_Config) ->
         fun() -> holt_registry:match(large_duplicate, topic, Admin) end
     ],
     _ = [?assertMatch({[_, _, _], [_, _, _]}, decoding(Query)) || Query <- Queries],
-    Elsewhere = [{'==', {node, '$1'}, other@host}],
-    ?assertEqual({[], []}, decoding(fun() -> Select(large_unique, {'_', '$1', '_'}, Elsewhere) end)).
+    Remote = [{'==', {node, '$1'}, other@host}],
+    ?assertEqual({[], []}, decoding(fun() -> Select(large_unique, {'_', '$1', '_'}, Remote) end)).
 
 only_used_fields_are_decoded(_Config) ->
     ok = fill(fun(_) -> self() end),
@@ -103,8 +104,9 @@ one_holder_is_read_without_the_others(_Config) ->
         {Result, length(Calls)}
     end,
     ?assertEqual({First, 1}, Slices(fun() -> holt_registry:await(large_duplicate, topic, 0) end)),
-    ?assertEqual({true, 1}, Slices(fun() -> holt_registry:is_registered(large_duplicate, topic) end)),
-    ?assertNot(holt_registry:is_registered(large_duplicate, other)).
+    IsRegistered = fun(Key) -> holt_registry:is_registered(large_duplicate, Key) end,
+    ?assertEqual({true, 1}, Slices(fun() -> IsRegistered(topic) end)),
+    ?assertNot(IsRegistered(other)).
 
 %% Such entries are not local to the instance, so their pids are compared as a peer's are.
 pids_of_other_instances_are_found(_Config) ->
