@@ -59,6 +59,8 @@ section(join, Setup, Rounds) -> bench_bulk:join(Setup, Rounds);
 section(death, Setup, Rounds) -> bench_death:death(Setup, Rounds);
 section(presence, Setup, Rounds) -> bench_death:presence(Setup, Rounds);
 section(registry, Setup, Rounds) -> bench_registry:section(Setup, Rounds);
+section(fields, Setup, Rounds) -> bench_fields:section(Setup, Rounds);
+section(hot_paths, Setup, Rounds) -> bench_hot_paths:section(Setup, Rounds);
 section(groups, Setup, Rounds) -> bench_groups:section(Setup, Rounds);
 section(rooms, Setup, Rounds) -> bench_rooms:section(Setup, Rounds);
 section(children, Setup, Rounds) -> bench_children:section(Setup, Rounds);

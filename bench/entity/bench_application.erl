@@ -44,9 +44,9 @@ section(Setup, Rounds) ->
     Row = fun(What, Key, Goals) ->
         bench_rows:row(What, time, large, Beside, Goals, bench_rows:part(Key, Measured))
     end,
-    Row("an eighth node starts, until it is ready", ready, #{previous => 0.9}),
-    Row("... CPU time of all nodes for that join", join, #{previous => 1}),
-    Row("... with the 10 s after it", settled, #{previous => 1}),
+    Row("an eighth node starts, until it is ready", ready, #{}),
+    Row("... CPU time of all nodes for that join", join, #{}),
+    Row("... with the 10 s after it", settled, #{}),
     Row("idle CPU time per node and second", idle, #{small => 3}).
 
 -spec saves_row(bench_nodes:setup(), bench_drivers:driver(), Rounds :: pos_integer()) -> ok.

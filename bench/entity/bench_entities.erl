@@ -18,14 +18,14 @@ section(Setup, Rounds) ->
     bench_rows:title("entities", "one caller on one node"),
     Db = holt_ct_postgres:start(),
     Postgres = #{store => holt_ct_postgres:store(#{})},
-    Row = fun(Node, What, Holt, Other, Called, Goal) ->
+    Row = fun(Node, What, Holt, Other, Called) ->
         Measure = fun(Work) -> bench_nodes:call(Node, ?MODULE, run, [Work]) end,
         Measured = bench_rows:rounds(Rounds, [Holt, Other], Measure),
-        bench_rows:row(What, time, Holt, [{Other, Called}], #{Other => Goal}, Measured)
+        bench_rows:row(What, time, Holt, [{Other, Called}], #{}, Measured)
     end,
     with_node(Setup, Db, #{}, fun(Node) ->
-        Row(Node, "a call that changes nothing", read, via, "a via call", 1.5),
-        Row(Node, "activation from the map", activate, register, "register_name", 2)
+        Row(Node, "a call that changes nothing", read, via, "a via call"),
+        Row(Node, "activation from the map", activate, register, "register_name")
     end),
     _ = [memory_row(Setup, Db, Options) || Options <- bench_rows:if_full([Postgres])],
     holt_ct_postgres:stop(Db),

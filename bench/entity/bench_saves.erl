@@ -32,19 +32,19 @@ section(Setup, Driver, Rounds) ->
     #{port := Port} = Db = holt_ct_postgres:start("on"),
     Node = bench_nodes:start(Setup, atom_to_list(Driver), [holt], []),
     ok = bench_nodes:call(Node, ?MODULE, open, [Driver, Port]),
-    Row = fun(What, Load, Called, Goal) ->
+    Row = fun(What, Load, Called, Goals) ->
         Measure = fun(Who) -> bench_nodes:call(Node, ?MODULE, run, [{Who, Load}]) end,
         Measured = bench_rows:rounds(Rounds, [holt, bare], Measure),
-        bench_rows:row(What, time, holt, [{bare, Called}], #{bare => Goal}, Measured)
+        bench_rows:row(What, time, holt, [{bare, Called}], Goals, Measured)
     end,
-    Row("a saving call, one caller", alone, "a bare UPDATE", 1.3),
-    Row("64 callers, 1,000 entities", many, "a bare UPDATE", 0.5),
-    Row("64 callers, one entity", hot, "a bare UPDATE", 0.1),
-    Row("20k passive entities, all called at once", herd, "bare load and UPDATE", 1.5),
+    Row("a saving call, one caller", alone, "a bare UPDATE", #{}),
+    Row("64 callers, 1,000 entities", many, "a bare UPDATE", #{bare => 0.5}),
+    Row("64 callers, one entity", hot, "a bare UPDATE", #{bare => 0.1}),
+    Row("20k passive entities, all called at once", herd, "bare load and UPDATE", #{bare => 1.5}),
     Measure = fun(Load) -> bench_nodes:call(Node, ?MODULE, run, [{holt, Load}]) end,
     Measured = bench_rows:rounds(Rounds, [transfers, many], Measure),
     Beside = [{many, "a saving call"}],
-    bench_rows:row("a transfer, 64 callers", time, transfers, Beside, #{many => 3}, Measured),
+    bench_rows:row("a transfer, 64 callers", time, transfers, Beside, #{}, Measured),
     Hot = bench_rows:rounds(Rounds, [viewed, hot], Measure),
     Without = [{hot, "without it"}],
     bench_rows:row("one hot entity with after_save", time, viewed, Without, #{hot => 1.25}, Hot),

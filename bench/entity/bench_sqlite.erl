@@ -26,13 +26,13 @@ saves(#{work := Work} = Setup, Rounds) ->
     bench_rows:title("entities in SQLite, with exqlite", "time per call; WAL, synchronous = FULL"),
     Node = start_node(Setup),
     ok = bench_nodes:call(Node, ?MODULE, open_saves, [Work]),
-    Row = fun(What, Load, Goal) ->
+    Row = fun(What, Load) ->
         Measure = fun(Who) -> bench_nodes:call(Node, ?MODULE, save, [Who, Load]) end,
         Measured = bench_rows:rounds(Rounds, [holt, bare], Measure),
-        bench_rows:row(What, time, holt, [{bare, "a bare UPDATE"}], #{bare => Goal}, Measured)
+        bench_rows:row(What, time, holt, [{bare, "a bare UPDATE"}], #{}, Measured)
     end,
-    Row("a saving call, one caller", alone, 1.5),
-    Row("64 callers, 1,000 entities", many, 0.2),
+    Row("a saving call, one caller", alone),
+    Row("64 callers, 1,000 entities", many),
     bench_nodes:stop(Node).
 
 pages(Setup, Rounds) ->

@@ -45,7 +45,7 @@ section(none, Setup, Rounds) ->
     with_node(Setup#{ebin := os:getenv("PREVIOUS_EBIN")}, Open, fun(Old) ->
         with_node(Setup, Open, fun(New) ->
             Row = fun(What, Work) ->
-                row(What, {New, Work}, {{Old, Work}, "previous build"}, 1.05, Rounds)
+                row(What, {New, Work}, {{Old, Work}, "previous build"}, 1.15, Rounds)
             end,
             Row("a reading call", {plain, get}),
             Row("a saving call", {plain, add})

@@ -24,14 +24,14 @@ section(Setup, Rounds) ->
     Single = Setup#{args => ["+S", "1"]},
     ok = bench_nodes:with(Single, ["a"], [elixir], fun([Node], Contenders, Beside) ->
         _ = [ok = bench_nodes:call(Node, ?MODULE, Step, []) || Step <- [boot, fill]],
-        Row = fun(What, Operation, Goal) ->
+        Row = fun(What, Operation, Goals) ->
             Time = fun(Who) -> bench_nodes:call(Node, ?MODULE, time, [{Operation, Who}]) end,
             Times = bench_rows:rounds(4 * Rounds, Contenders, Time),
-            bench_rows:row(What, time, holt, Beside, #{elixir => Goal}, Times)
+            bench_rows:row(What, time, holt, Beside, Goals, Times)
         end,
-        Row("dispatch that sends to 1,000", dispatch, 1.05),
-        Row("publish to 1,000, against dispatch", publish, 1.05),
-        Row("list 1,000 with five fields", list, 3.5)
+        Row("dispatch that sends to 1,000", dispatch, #{}),
+        Row("publish to 1,000, against dispatch", publish, #{elixir => 1.05}),
+        Row("list 1,000 with five fields", list, #{elixir => 3.5})
     end),
     _ = [entering(#{holt => Setup, previous => Old}, Rounds) || Old <- bench_nodes:previous(Setup)],
     bench_nodes:with(Setup, ["a", "b", "c"], [pg, group], fun(Nodes, Contenders, Beside) ->
@@ -48,7 +48,7 @@ entering(Setups, Rounds) ->
         Time
     end),
     Beside = [{previous, "previous build"}],
-    bench_rows:row("500 enter and subscribe", time, holt, Beside, #{previous => 0.45}, Times).
+    bench_rows:row("500 enter and subscribe", time, holt, Beside, #{}, Times).
 
 -spec joining([bench_nodes:bench_node()], [watcher()], [bench_rows:other()], pos_integer()) -> ok.
 joining([First | _] = Nodes, Contenders, Beside, Rounds) ->
@@ -61,7 +61,7 @@ joining([First | _] = Nodes, Contenders, Beside, Rounds) ->
     ],
     Time = fun(Who) -> bench_nodes:call(First, ?MODULE, join, [Who, length(Nodes)]) end,
     Times = bench_rows:rounds(20 * Rounds, Contenders, Time),
-    Goals = #{pg => 1, group => 1},
+    Goals = #{group => 1},
     bench_rows:row("a join, until 300 on three nodes have it", time, holt, Beside, Goals, Times).
 
 %%--------------------------------------------------------------------

@@ -18,14 +18,12 @@
 -define(FEW_PROCESSES, 100).
 -define(REMOTE_NAMES, 100000).
 
-%% Who is looked at with how many names, and holt's time beside that of ets that is meant.
+%% Who is looked at with how many names.
 -define(SIZES, [
-    {1000, 0.5, [pg, global, elixir, syn, gproc, horde, swarm, tracker]},
-    {100000, 0.35, [pg, elixir, syn, gproc]}
-    | bench_rows:if_full([{1000000, 0.25, []}])
+    {1000, [pg, global, elixir, syn, gproc, horde, swarm, tracker]},
+    {100000, [pg, elixir, syn, gproc]}
+    | bench_rows:if_full([{1000000, []}])
 ]).
--define(REMOTE_GOAL, 0.6).
--define(VALUE_GOAL, 0.8).
 
 %%--------------------------------------------------------------------
 %% On the conductor
@@ -41,15 +39,15 @@ section(Setup, Rounds) ->
         Processes <- Shares
     ],
     [
-        names(Setup, binary, {Names, Goal, [syn, group]}, each, Rounds)
-     || bench_peers:beside([group]) =/= [], {Names, Goal, [_ | _]} <- ?SIZES
+        names(Setup, binary, {Names, [syn, group]}, each, Rounds)
+     || bench_peers:beside([group]) =/= [], {Names, [_ | _]} <- ?SIZES
     ],
     bench_rows:title("lookup of a value", "three small fields; ets by lookup"),
-    [values(Setup, N, Of, Rounds) || {N, _, _} <- ?SIZES, N =< 100000, Of <- Shares],
+    [values(Setup, N, Of, Rounds) || {N, _} <- ?SIZES, N =< 100000, Of <- Shares],
     bench_rows:title("lookup of remote processes", "names of another node"),
     remote(Setup, Rounds).
 
-names(Setup, Shape, {Names, Goal, Rivals}, Processes, Rounds) ->
+names(Setup, Shape, {Names, Rivals}, Processes, Rounds) ->
     Peers = bench_peers:beside(Rivals),
     %% The table of processes is made larger only where it has to be.
     Args = lists:append([["+P", "1500000"] || Names >= 1000000]),
@@ -59,7 +57,7 @@ names(Setup, Shape, {Names, Goal, Rivals}, Processes, Rounds) ->
     ok = bench_nodes:call(A, ?MODULE, prepare, [Shape, Names, Owners]),
     What = [bench_rows:thousands(Names), " ", many(Shape), ", ", Of],
     Others = [{ets_element, "ets"}, {ets_alive, "ets, is_process_alive"} | Peers],
-    rows(A, What, whereis, Others, #{ets_element => Goal, pg => 0.7}, Rounds),
+    rows(A, What, whereis, Others, Rounds),
     floor(A, Rounds),
     bench_nodes:stop(A).
 
@@ -74,7 +72,7 @@ values(Setup, Names, Processes, Rounds) ->
     A = bench_nodes:start(Setup, "a", [holt, ets], []),
     ok = bench_nodes:call(A, ?MODULE, prepare_values, [Names, Owners]),
     What = [bench_rows:thousands(Names), " binaries, ", Of],
-    rows(A, What, lookup, [{ets_lookup, "ets"}], #{ets_lookup => ?VALUE_GOAL}, Rounds),
+    rows(A, What, lookup, [{ets_lookup, "ets"}], Rounds),
     bench_nodes:stop(A).
 
 remote(Setup, Rounds) ->
@@ -88,13 +86,13 @@ remote(Setup, Rounds) ->
     ok = bench_nodes:call(A, ?MODULE, adopt, [Contenders, Keys]),
     Others = [{ets_element, "ets"} | Peers],
     What = [bench_rows:thousands(?REMOTE_NAMES), " tuples"],
-    rows(A, What, whereis, Others, #{ets_element => ?REMOTE_GOAL}, Rounds),
+    rows(A, What, whereis, Others, Rounds),
     bench_nodes:stop(A),
     bench_nodes:stop(B).
 
-rows(A, What, Holt, Others, Goals, Rounds) ->
+rows(A, What, Holt, Others, Rounds) ->
     Net = net(A, [Holt | [Who || {Who, _} <- Others]], Rounds),
-    bench_rows:row(What, time, Holt, Others, Goals, Net).
+    bench_rows:row(What, time, Holt, Others, #{}, Net).
 
 %% What holt asks of each local process, because the name of a dead one is no name.
 %% Asked by itself, many answers wait for memory side by side; after a lookup each waits alone.

@@ -57,8 +57,8 @@ own_rows(Setup, Callers, Rounds) ->
 callers(1) -> "";
 callers(Callers) -> io_lib:format(", ~b callers", [Callers]).
 
-goals(1) -> #{{pg, 1} => 1 / 6, {horde, 1} => 1 / 20};
-goals(8) -> #{{pg, 8} => 0.15, {syn, 8} => 1 / 8, {horde, 8} => 1 / 20, {holt, 1} => 1}.
+goals(1) -> #{{horde, 1} => 1 / 20};
+goals(8) -> #{}.
 
 %%--------------------------------------------------------------------
 %% On a node

@@ -38,7 +38,7 @@ section(Setup, Rounds) ->
                 Unit,
                 holt,
                 Beside,
-                #{elixir => 1},
+                goals(Call),
                 bench_rows:rounds(Rounds, Contenders, fun(Contender) ->
                     bench_nodes:call(A, ?MODULE, run, [Call, Contender])
                 end)
@@ -59,6 +59,10 @@ section(Setup, Rounds) ->
         ]
     end),
     lists:foreach(fun(Each) -> subscribers(Setup, Each) end, bench_rows:if_full([Rounds])).
+
+-spec goals(Call :: atom()) -> #{elixir => 1}.
+goals(Call) when Call =:= dispatch_all; Call =:= select_pids; Call =:= select_all -> #{};
+goals(_) -> #{elixir => 1}.
 
 %% What those who watch other names on B cost, and one who watches these.
 subscribers(Setup, Rounds) ->

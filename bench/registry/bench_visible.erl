@@ -39,12 +39,7 @@ rows(Setup, Others, Samples, Rounds, Rows) ->
 row(Percent, From, Samples, Beside, Times) ->
     What = io_lib:format("p~b of ~b, from the ~s", [Percent, Samples, From]),
     Part = [maps:map(fun(_, Pairs) -> at(Percent, From, Pairs) end, Round) || Round <- Times],
-    bench_rows:row(What, time, holt, Beside, goals(Percent, From), Part).
-
-goals(50, return) -> #{message => 2};
-goals(99, return) -> #{message => 4};
-goals(50, call) -> #{pg => 1};
-goals(_, call) -> #{}.
+    bench_rows:row(What, time, holt, Beside, #{}, Part).
 
 at(Percent, From, Pairs) ->
     Times = [

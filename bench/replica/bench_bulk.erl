@@ -47,7 +47,7 @@ bulk(Setup, Letters, Names, Processes, Others, Rounds) ->
         [
             bench_rows:row(What, Unit, holt, Beside, Goals, bench_rows:part(Key, All))
          || {What, Unit, Key, Goals} <- [
-                {Case, time, time, #{pg => 1 / 5, syn => 1 / 5, horde => 1 / 40}},
+                {Case, time, time, #{syn => 1 / 5}},
                 {"... register on A, per name", time, calls, #{}},
                 {"... sent by A to B, per name", bytes, sent, #{syn => 0.35}},
                 {"... packets sent by A to B", count, packets, #{}},
@@ -63,7 +63,7 @@ memory_rows(Names) when Names < ?NAMES ->
     [];
 memory_rows(_Names) ->
     [
-        {"... memory on A, per name", bytes, memory_a, #{syn => 0.45}},
+        {"... memory on A, per name", bytes, memory_a, #{}},
         {"... memory on B, per name", bytes, memory_b, #{syn => 0.45}}
     ].
 

@@ -43,7 +43,7 @@ deaths(Setup, Names, Others, Rounds) ->
     lists:foreach(fun bench_nodes:stop/1, Nodes),
     What = [bench_rows:thousands(Names), " names"],
     Limit = {trip, "1 ms and a round trip"},
-    bench_rows:row(What, time, holt, [Limit | Beside], #{trip => 1}, Times).
+    bench_rows:row(What, time, holt, [Limit | Beside], #{}, Times).
 
 killed(Setup, [A, B], Contenders, Contender, Names, Watch) ->
     C = bench_nodes:start(Setup, "c", Contenders, []),

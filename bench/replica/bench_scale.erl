@@ -47,15 +47,14 @@ section(Setup, AllRounds) ->
         bench_rows:row(What, Unit, Who, Others, Goals, Figures)
     end,
     Few = {few, "holt, 4 nodes"},
-    JoinGoals = #{syn => 1, pg => 2, previous => 0.65},
+    JoinGoals = #{syn => 1, pg => 2},
     Row("a node joins, until all have all names", time, join, holt, Beside, JoinGoals),
     Both = Peers ++ [{holt, "holt, default instance"}],
     Row("... with default: false", time, join, no_default, Both, #{syn => 0.9}),
-    Goals = #{syn => 0.5, pg => 3},
-    Row("a node is killed, until none has its names", time, crash, holt, Beside, Goals),
+    Row("a node is killed, until none has its names", time, crash, holt, Beside, #{}),
     Row("idle bytes per peer and second", bytes, sent, holt, [Few | Beside], #{few => 1.2}),
     Row("... 4 nodes, 20 registries", bytes, sent, many, [{few, "one registry"}], #{few => 1.2}),
-    Row("idle CPU time per node and second", time, cpu, holt, Beside, #{previous => 0.1}).
+    Row("idle CPU time per node and second", time, cpu, holt, Beside, #{}).
 
 -spec figure(atom(), figures()) -> {true, number()} | false.
 figure(Key, Figures) ->

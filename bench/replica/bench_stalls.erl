@@ -10,7 +10,7 @@
 %% On a node
 -export([listen/0, heard/0, plant/1]).
 -export([fill/2, fill_one/0, look/2, update/2, scan/1, remove/2, copy/1, drop/1, evict/1]).
--export([room/0]).
+-export([room/0, fields/0]).
 
 -define(NAMES, list_to_integer(os:getenv("NAMES", "1000000"))).
 %% Those of one process, and among how many the others are shared.
@@ -137,7 +137,8 @@ holt(Setup) ->
         step("look up", Nodes, fun() -> on(Nodes, look, [holt, ?OTHERS]) end),
         step("update", Nodes, fun() -> on([A], update, [holt, ?UPDATED]) end),
         step("scan", Nodes, fun() -> on(Nodes, scan, [holt]) end),
-        step("large group", Nodes, fun() -> on([B], room, []) end)
+        step("large group", Nodes, fun() -> on([B], room, []) end),
+        step("large values", Nodes, fun() -> on([B], fields, []) end)
     ],
     C = start(Setup, "c", holt),
     All = [C | Nodes],
@@ -306,6 +307,31 @@ room() ->
     ],
     lists:foreach(fun(Pid) -> exit(Pid, kill) end, Pids),
     holt_group:stop(room).
+
+%% @doc Queries maps by their last fields, at sizes around the limits of the native code.
+-spec fields() -> ok.
+fields() ->
+    lists:foreach(fun fields/1, [5, 50, 230, 450, 5000]),
+    {ok, _} = holt_crdt:start_link(#{name => counted}),
+    each(3, fun(_) -> 0 = holt_crdt:count(counted) end),
+    holt_crdt:stop(counted).
+
+-spec fields(Elements :: pos_integer()) -> ok.
+fields(Elements) ->
+    {ok, _} = holt_registry:start_link(#{name => by_key, members => []}),
+    {ok, _} = holt_registry:start_link(#{name => by_topic, members => [], keys => duplicate}),
+    Rest = [#{id => N, tag => <<"abc">>, on => true} || N <- lists:seq(1, Elements)],
+    each(300, fun(N) ->
+        Value = #{1 => Rest, level => N, role => guest},
+        {ok, _} = holt_registry:register(by_key, N, Value),
+        {ok, _} = holt_registry:register(by_topic, topic, Value)
+    end),
+    _ = [
+        [_] = holt_registry:select(Name, [{{Key, '_', #{role => guest, level => 7}}, [], [Body]}])
+     || {Name, Key} <- [{by_key, '_'}, {by_topic, '_'}, {by_topic, topic}], Body <- ['$_', true]
+    ],
+    true = holt_registry:is_registered(by_topic, topic),
+    lists:foreach(fun holt_registry:stop/1, [by_key, by_topic]).
 
 %% @doc Visit all names.
 -spec scan(bench_peers:contender()) -> ok.

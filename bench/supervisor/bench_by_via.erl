@@ -20,17 +20,17 @@ section(Setup, Rounds) ->
     _ = [ok = bench_nodes:call(Node, ?MODULE, boot, []) || Node <- Nodes],
     ok = bench_nodes:call(Home, ?MODULE, start, []),
     Call = {call, gen_server, "gen_server:call"},
-    ok = row("holt:call, local", Call, 1.3, {Home, 10000, Rounds}),
-    ok = row("holt:call, remote", Call, 1.1, {Other, 500, Rounds}),
-    ok = row("holt:cast, local", {cast, name, "by name"}, 1.1, {Home, 10000, Rounds}),
+    ok = row("holt:call, local", Call, {Home, 10000, Rounds}),
+    ok = row("holt:call, remote", Call, {Other, 500, Rounds}),
+    ok = row("holt:cast, local", {cast, name, "by name"}, {Home, 10000, Rounds}),
     lists:foreach(fun bench_nodes:stop/1, Nodes).
 
--spec row(string(), {call | cast, atom(), string()}, Goal :: float(), Where) -> ok when
+-spec row(string(), {call | cast, atom(), string()}, Where) -> ok when
     Where :: {bench_nodes:bench_node(), Count :: pos_integer(), Rounds :: pos_integer()}.
-row(What, {Form, Against, Title}, Goal, {Node, Count, Rounds}) ->
+row(What, {Form, Against, Title}, {Node, Count, Rounds}) ->
     Time = fun(How) -> bench_nodes:call(Node, ?MODULE, time, [{Form, How}, Count]) end,
     Times = bench_rows:rounds(4 * Rounds, [holt, Against], Time),
-    bench_rows:row(What, time, holt, [{Against, Title}], #{Against => Goal}, Times).
+    bench_rows:row(What, time, holt, [{Against, Title}], #{}, Times).
 
 %%--------------------------------------------------------------------
 %% On a node

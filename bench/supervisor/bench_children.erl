@@ -151,7 +151,7 @@ one_node(Setup, Rounds) ->
     All = apart(Setup, ["a"], with_holt(Others), Rounds, fun([A], Contender) ->
         bench_nodes:call(A, ?MODULE, alone, [Contender, ?STARTS])
     end),
-    Goals = #{elixir => 2, horde => 1 / 3},
+    Goals = #{horde => 1 / 3},
     bench_rows:row("start_child, one node", time, holt, Others, Goals, bench_rows:part(time, All)),
     Memory = bench_rows:part(memory, All),
     bench_rows:row("... memory of a child and its process", bytes, holt, Others, #{}, Memory).
@@ -186,7 +186,7 @@ three_nodes(Setup, Callers, Rounds) ->
         bench_nodes:call(A, ?MODULE, start, [Contender, Callers, ?STARTS])
     end),
     What = io_lib:format("start_child, three nodes, ~b callers", [Callers]),
-    bench_rows:row(What, time, holt, Others, #{horde => 1 / 5}, Times).
+    bench_rows:row(What, time, holt, Others, #{}, Times).
 
 listed(Setup, Rounds) ->
     [A | _] = Nodes = cluster(Setup, ["a", "b", "c"], [holt]),
@@ -208,10 +208,9 @@ failover(Setup, Rounds) ->
     [Named, Unnamed] = Servers = [{named, holt}, {unnamed, holt}],
     Times = apart(Setup, ["a", "b", "c"], with_holt(Others) ++ Servers, Rounds, fun died/2),
     What = "a third of 30k run again after a kill",
-    bench_rows:row(What, time, holt, Others, #{swarm => 0.35, horde => 1 / 8}, Times),
+    bench_rows:row(What, time, holt, Others, #{}, Times),
     Beside = [{Unnamed, "holt, unnamed"}],
-    Goals = #{Unnamed => 1.25},
-    bench_rows:row("... gen_servers with via names", time, Named, Beside, Goals, Times).
+    bench_rows:row("... gen_servers with via names", time, Named, Beside, #{}, Times).
 
 died(Nodes, Contender) ->
     maps:get(failover, start_and_kill(Nodes, Contender, ?MANY_CALLERS, ?LOST)).

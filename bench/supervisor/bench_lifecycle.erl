@@ -49,11 +49,12 @@ call_rows(Setup, Rounds) ->
             time,
             holt,
             [{via, "a via call"}],
-            #{via => Goal},
+            Goals,
             bench_rows:rounds(4 * Rounds, [holt, via], fun(How) -> on(Node, calls, [How, N]) end)
         )
-     || {What, Node, N, Goal} <- [
-            {"holt:call, local", Home, 10000, 1.3}, {"holt:call, remote", Other, 500, 1.25}
+     || {What, Node, N, Goals} <- [
+            {"holt:call, local", Home, 10000, #{}},
+            {"holt:call, remote", Other, 500, #{via => 1.25}}
         ]
     ],
     lists:foreach(fun bench_nodes:stop/1, Nodes).

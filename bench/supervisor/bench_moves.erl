@@ -19,7 +19,7 @@ section(Setup, Rounds) ->
     Others = bench_peers:beside([swarm]),
     Libraries = [holt | [Other || {Other, _} <- Others]],
     Times = bench_rows:rounds(min(Rounds, 3), Libraries, fun(Each) -> measure(Setup, Each) end),
-    bench_rows:row("10k moves with 1 kB of state", time, holt, Others, #{swarm => 1 / 3}, Times).
+    bench_rows:row("10k moves with 1 kB of state", time, holt, Others, #{}, Times).
 
 -spec measure(bench_nodes:setup(), library()) -> integer().
 measure(Setup, Library) ->

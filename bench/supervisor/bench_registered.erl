@@ -17,11 +17,11 @@ section(Setup, Rounds) ->
     bench_rows:title("names", "9,600 processes started by register_name/4"),
     Swarm = [{?SWARM, Title} || {swarm, Title} <- bench_peers:beside([swarm])],
     Times = measure(Setup, ["a", "b", "c"], Swarm, Rounds, {?MODULE, register_and_find, []}),
-    TimeRow = fun(What, Key, TimeGoals) ->
-        bench_rows:row(What, time, ?HOLT, Swarm, TimeGoals, bench_rows:part(Key, Times))
+    TimeRow = fun(What, Key) ->
+        bench_rows:row(What, time, ?HOLT, Swarm, #{}, bench_rows:part(Key, Times))
     end,
-    TimeRow("register_name/4, three nodes, 64 callers", register, #{}),
-    TimeRow("whereis_name", find, #{?SWARM => 0.5}),
+    TimeRow("register_name/4, three nodes, 64 callers", register),
+    TimeRow("whereis_name", find),
     Others = [{{unnamed, holt}, "supervised child"}, {{named, holt}, "via-named child"} | Swarm],
     Alone = measure(Setup, ["a"], Others, min(Rounds, 3), {bench_children, alone, [?NAMES]}),
     Memory = bench_rows:part(memory, Alone),

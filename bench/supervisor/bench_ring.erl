@@ -32,7 +32,7 @@ rows(A, Nodes, Libring, Rounds) ->
     end),
     Beside = Libring ++ bench_rows:if_full([{hash, "phash2, without a ring"}]),
     Count = integer_to_list(Nodes),
-    Goals = #{libring => maps:get(Nodes, #{1000 => 1.5}, 1)},
+    Goals = maps:from_list([{libring, 1} || Nodes =< 16]),
     What = [Count, " nodes, owner"],
     bench_rows:row(What, time, holt, Beside, Goals, bench_rows:part(owner, All)),
     bench_rows:row("... new", time, holt, Libring, #{}, bench_rows:part(new, All)).

@@ -1,7 +1,7 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc The rows of a run in other forms: as JSON for programs, as tables and a chart for people.
 %%
-%% The chart has a line for each workload with a goal against another library, and a dot for each
+%% The chart has a line for each workload that is compared with another library, and a dot for each
 %% library's cost relative to holt's.
 -module(bench_report).
 
@@ -83,10 +83,14 @@ comparison(#{beside := Beside, unit := Unit, other := #{median := Other}} = Row)
 -spec chart(file:filename(), [iodata()], [bench_rows:result()]) -> ok.
 chart(File, Texts, All) ->
     Rows = lists:filter(fun is_charted/1, All),
-    case [Line || Line <- lines(Rows), lists:any(fun(Row) -> is_map_key(goal, Row) end, Line)] of
+    case [Line || Line <- lines(Rows), not is_detail(hd(Line))] of
         [] -> ok;
         Lines -> draw(File, Texts, Lines)
     end.
+
+-spec is_detail(bench_rows:result()) -> boolean().
+is_detail(#{row := What}) ->
+    lists:prefix("...", What).
 
 %% At a distance, bare statements are what an application would use in the place of entities.
 -spec is_charted(bench_rows:result()) -> boolean().
