@@ -311,18 +311,17 @@ room() ->
 %% @doc Queries maps by their last fields, at sizes around the limits of the native code.
 -spec fields() -> ok.
 fields() ->
-    lists:foreach(fun fields/1, [5, 50, 230, 450, 5000]),
-    {ok, _} = holt_crdt:start_link(#{name => counted}),
-    each(3, fun(_) -> 0 = holt_crdt:count(counted) end),
-    holt_crdt:stop(counted).
+    lists:foreach(fun fields/1, [5, 50, 230, 450, 5000]).
 
 -spec fields(Elements :: pos_integer()) -> ok.
 fields(Elements) ->
     {ok, _} = holt_registry:start_link(#{name => by_key, members => []}),
     {ok, _} = holt_registry:start_link(#{name => by_topic, members => [], keys => duplicate}),
+    {ok, _} = holt_crdt:start_link(#{name => by_map, members => []}),
     Rest = [#{id => N, tag => <<"abc">>, on => true} || N <- lists:seq(1, Elements)],
-    each(300, fun(N) ->
+    each(100, fun(N) ->
         Value = #{1 => Rest, level => N, role => guest},
+        ok = holt_crdt:put(by_map, N, Value),
         {ok, _} = holt_registry:register(by_key, N, Value),
         {ok, _} = holt_registry:register(by_topic, topic, Value)
     end),
@@ -331,6 +330,9 @@ fields(Elements) ->
      || {Name, Key} <- [{by_key, '_'}, {by_topic, '_'}, {by_topic, topic}], Body <- ['$_', true]
     ],
     true = holt_registry:is_registered(by_topic, topic),
+    100 = length(holt_crdt:to_list(by_map)),
+    100 = holt_crdt:count(by_map),
+    ok = holt_crdt:stop(by_map),
     lists:foreach(fun holt_registry:stop/1, [by_key, by_topic]).
 
 %% @doc Visit all names.

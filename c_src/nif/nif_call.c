@@ -394,7 +394,7 @@ scan_slice(struct nif_scan *scan, uint64_t *cursor, ErlNifTime begin)
   do {
     *cursor = scan->step(scan, *cursor);
     if (*cursor == 0 || list->heavy || list->count >= CALL_NAMES / 2 ||
-        list->bytes >= CALL_VALUE_BYTES ||
+        list->bytes >= CALL_VALUE_BYTES / 2 ||
         list->values.terms_size >= CALL_TERM_BYTES / 2) {
       return false;
     }
