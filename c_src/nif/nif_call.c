@@ -14,6 +14,10 @@
 /* Steps of a scan between two looks at the clock. */
 #define SCAN_STEPS 16u
 
+/* A step cannot end early, so its call may copy this much: 0.7 ms into new
+ * pages. */
+#define SCAN_VALUE_BYTES (3u * (size_t)CALL_VALUE_BYTES)
+
 ERL_NIF_TERM
 nif_key_refused(ErlNifEnv *env, int error)
 {
@@ -383,6 +387,14 @@ nif_list_in_order(const struct nif_list *list)
 
 /*--------------------------------------------------------------------
  * Scans */
+
+bool
+nif_scan_is_full(const struct nif_list *list, const struct holt_view *view)
+{
+  return nif_too_heavy(view->value_size) ||
+         (list->bytes + view->value_size > SCAN_VALUE_BYTES &&
+          nif_on_normal_scheduler());
+}
 
 /* Some steps under the lock.  True: the call goes on. */
 static bool

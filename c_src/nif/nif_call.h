@@ -196,6 +196,10 @@ struct nif_scan {
   uint64_t (*step)(struct nif_scan *scan, uint64_t cursor);
 };
 
+/* Whether a step must copy this value on a dirty scheduler, and is on none. */
+bool nif_scan_is_full(const struct nif_list *list,
+                      const struct holt_view *view);
+
 /* Go on from the cursor for as long as a call may take: {List, NextCursor |
  * done} or {invalid, no_instance}.  What is heavy makes the function go on at a
  * dirty scheduler, from the same cursor. */

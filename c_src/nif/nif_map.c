@@ -363,7 +363,7 @@ list_pair(void *user, const struct holt_view *view)
 {
   struct nif_list *const list = user;
   ERL_NIF_TERM parts[PAIR_PARTS_MAX];
-  if (nif_too_heavy(list->bytes + view->value_size)) {
+  if (nif_scan_is_full(list, view)) {
     list->heavy = true;
   } else if (nif_term_of(list->env, view->key, view->key_size, &parts[0])) {
     nif_list_add(list, nif_entry(list->env, &list->values, view, parts, 1));

@@ -604,7 +604,7 @@ list_name(void *user, const struct holt_view *view)
       (!view->local && !nif_view_found(env, list->instance, view))) {
     return true;
   }
-  if (!scan->bare && nif_too_heavy(list->bytes + view->value_size)) {
+  if (!scan->bare && nif_scan_is_full(list, view)) {
     list->heavy = true;
     return true;
   }

@@ -23,6 +23,8 @@
 #define TEST_HEAD 2u
 /* A map's tag and number of pairs. */
 #define MAP_HEAD 5u
+/* A tag, and the longest size that can follow it. */
+#define TOKEN_HEAD 5u
 
 #define VERSION_TAG 131u
 #define COMPRESSED_TAG 80u
@@ -30,6 +32,8 @@
 #define INTEGER_TAG 98u
 #define SMALL_TUPLE_TAG 104u
 #define LARGE_TUPLE_TAG 105u /* Also marks a wrapped value. */
+#define NIL_TAG 106u
+#define LIST_TAG 108u
 #define BINARY_TAG 109u
 #define MAP_TAG 116u
 #define SMALL_ATOM_UTF8_TAG 119u
@@ -67,39 +71,62 @@ int32_at(const uint8_t *at)
   return word <= INT32_MAX ? (int64_t)word : (int64_t)word - (INT64_C(1) << 32);
 }
 
-/* The size of an atom, a small integer or a binary, or 0 if it is not known. */
+/* The size of a common token, whose terms are added to *due, or 0.  It reads
+ * TOKEN_HEAD bytes. */
 static uint64_t
-leaf_size(const struct holt_etf_reader *term)
+common_size(const uint8_t *at, uint64_t *due)
 {
-  const uint8_t *const at = term->at;
-  if (left(term) < 5) {
-    return 0;
+  if (at[0] == ATOM_TAG) {
+    return 3u + 256u * at[1] + at[2];
   }
+  if (at[0] == SMALL_ATOM_UTF8_TAG) {
+    return 2u + at[1];
+  }
+  const uint64_t word = (uint32_t)int32_at(at + 1);
   switch (at[0]) {
   case SMALL_INTEGER_TAG:
     return 2;
   case INTEGER_TAG:
     return 5;
-  case SMALL_ATOM_UTF8_TAG:
-    return 2u + at[1];
-  case ATOM_TAG:
-    return 3u + 256u * at[1] + at[2];
   case BINARY_TAG:
-    return UINT64_C(5) + (uint32_t)int32_at(at + 1);
+    return 5 + word;
+  case SMALL_TUPLE_TAG:
+    *due += at[1];
+    return 2;
+  case LIST_TAG:
+    *due += word + 1;
+    return 5;
+  case MAP_TAG:
+    *due += 2 * word;
+    return 5;
   default:
-    return 0;
+    return at[0] == NIL_TAG ? 1 : 0;
   }
 }
 
+/* Stored terms have been checked, so this is faster than holt_etf_skip(). */
 static enum verdict
 skip(struct holt_etf_reader *term)
 {
-  const uint64_t size = leaf_size(term);
-  if (size > 0 && size <= left(term)) {
-    term->at += size;
-    return HOLDS;
+  const uint8_t *at = term->at;
+  const uint8_t *const end = term->end;
+  for (uint64_t due = 1; due > 0; due--) {
+    const size_t rest = (size_t)(end - at);
+    const uint64_t size = rest < TOKEN_HEAD ? 0 : common_size(at, &due);
+    if (size > rest) {
+      return UNKNOWN;
+    }
+    at += size;
+    if (size == 0) {
+      struct holt_etf_reader other = { .at = at, .end = end };
+      if (holt_etf_skip(&other) != 0) {
+        return UNKNOWN;
+      }
+      at = other.at;
+    }
   }
-  return holt_etf_skip(term) == 0 ? HOLDS : UNKNOWN;
+  term->at = at;
+  return HOLDS;
 }
 
 static enum verdict
