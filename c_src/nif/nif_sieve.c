@@ -73,7 +73,7 @@ int32_at(const uint8_t *at)
 
 /* The size of a common token, whose terms are added to *due, or 0.  It reads
  * TOKEN_HEAD bytes. */
-static uint64_t
+static inline uint64_t
 common_size(const uint8_t *at, uint64_t *due)
 {
   if (at[0] == ATOM_TAG) {
@@ -105,7 +105,7 @@ common_size(const uint8_t *at, uint64_t *due)
 }
 
 /* Stored terms have been checked, so this is faster than holt_etf_skip(). */
-static enum verdict
+static inline enum verdict
 skip(struct holt_etf_reader *term)
 {
   const uint8_t *at = term->at;
@@ -201,15 +201,35 @@ next_test(struct tests *tests)
   return test;
 }
 
-/* Whether a map's key is the atom or the binary of this test. */
-static enum verdict
-is_key(struct holt_etf_reader key, const uint8_t *test)
+/* Steps over a map's key, and returns whether it is that of this test. */
+static inline enum verdict
+take_key(struct holt_etf_reader *term, const uint8_t *test)
 {
-  if (left(&key) < 2) {
+  const uint8_t *const at = term->at;
+  if (left(term) < TOKEN_HEAD) {
     return UNKNOWN;
   }
-  return has_bytes(&key, test[0] == TEST_ATOM ? HOLT_ETF_ATOM : HOLT_ETF_BINARY,
-                   test + TEST_HEAD, test[1]);
+  const size_t head = at[0] == SMALL_ATOM_UTF8_TAG      ? 2
+                      : at[0] == ATOM_TAG && at[1] == 0 ? 3
+                                                        : 0;
+  if (head != 0 && left(term) >= head + at[head - 1]) {
+    const size_t size = at[head - 1];
+    size_t same = 0;
+    term->at += head + size;
+    if (test[0] != TEST_ATOM || test[1] != size) {
+      return FAILS;
+    }
+    /* Names are short, and memcmp() would be a call. */
+    while (same < size && at[head + same] == test[TEST_HEAD + same]) {
+      same++;
+    }
+    return same == size ? HOLDS : FAILS;
+  }
+  struct holt_etf_reader key = *term;
+  const enum verdict found =
+    has_bytes(&key, test[0] == TEST_ATOM ? HOLT_ETF_ATOM : HOLT_ETF_BINARY,
+              test + TEST_HEAD, test[1]);
+  return skip(term) == HOLDS ? found : UNKNOWN;
 }
 
 /* Moves the reader from a map to its value under the key of this test, and
@@ -230,12 +250,9 @@ find_field(struct holt_etf_reader *term, const uint8_t *test,
   term->at += MAP_HEAD;
   for (; pairs > 0; pairs--) {
     *pair = term->at;
-    const enum verdict found = is_key(*term, test);
-    if (found == UNKNOWN || skip(term) != HOLDS) {
-      return UNKNOWN;
-    }
-    if (found == HOLDS) {
-      return HOLDS;
+    const enum verdict found = take_key(term, test);
+    if (found != FAILS) {
+      return found;
     }
     if (pairs > 1 && skip(term) != HOLDS) {
       return UNKNOWN;
@@ -399,7 +416,9 @@ row_passes(const struct nif_sieve *sieve, const struct holt_view *view,
   struct clause clause;
   unsigned searches = 0;
   while (next_clause(&clauses, &clause)) {
-    if (may_hold(clause.pid, view) && may_match(clause.key, key, &searches) &&
+    if (may_hold(clause.pid, view) &&
+        (clause.key.at == clause.key.end ||
+         may_match(clause.key, key, &searches)) &&
         may_match(clause.value, value, &searches)) {
       return true;
     }
