@@ -27,6 +27,7 @@
 #include "nif_replica.h"
 #include "nif_ring.h"
 #include "nif_settling.h"
+#include "nif_sieve.h"
 #include "nif_value.h"
 
 static int
@@ -101,6 +102,7 @@ static ErlNifFunc functions[] = {
   { "are_writes_watched", 0, nif_are_writes_watched, 0 },
   { "find", 2, nif_find, 0 },
   { "newness", 1, nif_newness, 0 },
+  { "size_if_old", 1, nif_size_if_old, 0 },
   { "get", 2, nif_get, 0 },
   { "delete", 2, nif_delete, 0 },
   { "size", 1, nif_size, 0 },
@@ -187,6 +189,8 @@ static ErlNifFunc functions[] = {
   { "in_sync", 1, nif_in_sync, 0 },
   { "owner_only", 1, nif_owner_only, 0 },
   { "check_value", 1, nif_check_value, 0 },
+  { "may_match", 2, nif_may_match, 0 },
+  { "with_fields", 2, nif_with_fields, 0 },
   { "is_scope", 1, nif_is_scope, 0 },
 };
 
