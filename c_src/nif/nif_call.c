@@ -14,6 +14,10 @@
 /* Steps of a scan between two looks at the clock. */
 #define SCAN_STEPS 16u
 
+/* A step cannot end early, so its call may copy this much: 0.7 ms into new
+ * pages. */
+#define SCAN_VALUE_BYTES (3u * (size_t)CALL_VALUE_BYTES)
+
 ERL_NIF_TERM
 nif_key_refused(ErlNifEnv *env, int error)
 {
@@ -267,18 +271,25 @@ nif_view_is_of(ErlNifEnv *env, const struct holt_view *view, ERL_NIF_TERM pid)
 
 /* Of a call that may take its time, as many as it copies in a short one: the
  * caller's own decoding can be interrupted, and this cannot. */
+bool
+nif_values_have_room(const struct nif_values *values, size_t value_size)
+{
+  const size_t size = values->terms_size + value_size;
+  return (!values->small_only || value_size <= SMALL_VALUE_BYTES) &&
+         (size <= CALL_TERM_BYTES ||
+          (size <= CALL_VALUE_BYTES && !nif_on_normal_scheduler()));
+}
+
 static bool
 is_cheap(struct nif_values *values, const struct holt_view *view)
 {
   if (nif_value_is_binary(view->value, view->value_size)) {
     return true;
   }
-  const size_t size = values->terms_size + view->value_size;
-  if (size > CALL_TERM_BYTES &&
-      (size > CALL_VALUE_BYTES || nif_on_normal_scheduler())) {
+  if (!nif_values_have_room(values, view->value_size)) {
     return false;
   }
-  values->terms_size = size;
+  values->terms_size += view->value_size;
   return true;
 }
 
@@ -377,6 +388,14 @@ nif_list_in_order(const struct nif_list *list)
 /*--------------------------------------------------------------------
  * Scans */
 
+bool
+nif_scan_is_full(const struct nif_list *list, const struct holt_view *view)
+{
+  return nif_too_heavy(view->value_size) ||
+         (list->bytes + view->value_size > SCAN_VALUE_BYTES &&
+          nif_on_normal_scheduler());
+}
+
 /* Some steps under the lock.  True: the call goes on. */
 static bool
 scan_slice(struct nif_scan *scan, uint64_t *cursor, ErlNifTime begin)
@@ -387,7 +406,7 @@ scan_slice(struct nif_scan *scan, uint64_t *cursor, ErlNifTime begin)
   do {
     *cursor = scan->step(scan, *cursor);
     if (*cursor == 0 || list->heavy || list->count >= CALL_NAMES / 2 ||
-        list->bytes >= CALL_VALUE_BYTES ||
+        list->bytes >= CALL_VALUE_BYTES / 2 ||
         list->values.terms_size >= CALL_TERM_BYTES / 2) {
       return false;
     }

@@ -41,6 +41,9 @@
  * sorted.  A binary only counts as above. */
 #define CALL_TERM_BYTES 8192u
 
+/* A value up to this size is decoded even if only a part of it is needed. */
+#define SMALL_VALUE_BYTES 256u
+
 struct nif_call {
   ErlNifEnv *env;
   struct nif_instance *instance;
@@ -126,8 +129,12 @@ ERL_NIF_TERM nif_go_dirty(ErlNifEnv *env, const char *name, nif_fn fn, int argc,
 struct nif_values {
   bool terms;        /* Not the bytes, as far as they are cheap to decode. */
   bool mixed;        /* Not all were. */
+  bool small_only;   /* The caller will trim the others. */
   size_t terms_size; /* Bytes that have been decoded. */
 };
+
+/* Whether this call may still decode a value of this size. */
+bool nif_values_have_room(const struct nif_values *values, size_t value_size);
 
 /* The parts of an entry and last its value: a tuple of them, into which the
  * value is put.  Bytes, where terms are wanted: one element longer, `encoded'
@@ -188,6 +195,10 @@ struct nif_scan {
    * holt_replica_scan() does. */
   uint64_t (*step)(struct nif_scan *scan, uint64_t cursor);
 };
+
+/* Whether a step must copy this value on a dirty scheduler, and is on none. */
+bool nif_scan_is_full(const struct nif_list *list,
+                      const struct holt_view *view);
 
 /* Go on from the cursor for as long as a call may take: {List, NextCursor |
  * done} or {invalid, no_instance}.  What is heavy makes the function go on at a

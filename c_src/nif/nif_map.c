@@ -294,6 +294,26 @@ nif_newness(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return answer;
 }
 
+/* size_if_old(Name) -> {HasMet, N} | false | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_size_if_old(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  ERL_NIF_TERM answer;
+  struct nif_instance *const instance =
+    nif_read_begin_of(env, argv[0], NIF_MAP, &answer);
+  if (instance == NULL) {
+    return answer;
+  }
+  const struct holt_replica *const replica = instance->replica;
+  answer = new_for_ms(env, instance) > 0
+             ? nif_atoms.is_false
+             : enif_make_tuple2(env, nif_boolean(holt_map_has_met(replica)),
+                                enif_make_uint64(env, holt_map_count(replica)));
+  nif_read_end(instance);
+  return answer;
+}
+
 /* As in read/2, large values are left to the caller.  `again` is the NIF. */
 static ERL_NIF_TERM
 get_entry(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[], nif_fn again)
@@ -343,7 +363,7 @@ list_pair(void *user, const struct holt_view *view)
 {
   struct nif_list *const list = user;
   ERL_NIF_TERM parts[PAIR_PARTS_MAX];
-  if (nif_too_heavy(view->value_size)) {
+  if (nif_scan_is_full(list, view)) {
     list->heavy = true;
   } else if (nif_term_of(list->env, view->key, view->key_size, &parts[0])) {
     nif_list_add(list, nif_entry(list->env, &list->values, view, parts, 1));

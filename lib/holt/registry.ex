@@ -631,6 +631,9 @@ defmodule Holt.Registry do
   registry, and may or may not see concurrent changes. An invalid specification raises
   `ArgumentError`.
 
+  If values are large maps, return the fields that you need and not the whole value. The other
+  fields are then not decoded.
+
   ## Examples
 
       iex> {:ok, _} = Holt.Registry.start_link(name: Doc.Select)
@@ -761,7 +764,7 @@ defmodule Holt.Registry do
   """
   @spec processes(registry()) :: %{key() => {pid()}}
   def processes(registry) do
-    :holt_registry.fold(registry, fn {key, pid, _}, map -> Map.put(map, key, {pid}) end, %{})
+    registry |> select([{{:"$1", :"$2", :_}, [], [{{:"$1", {{:"$2"}}}}]}]) |> Map.new()
   end
 
   ## Data of the registry itself
