@@ -79,10 +79,11 @@ fails(Copy, Id, Why) ->
     end.
 
 %% Such a failure uses no attempt.  But it counts towards the runs on its node, and their pauses.
-fails_in_stop(Copy, Id) ->
+%% So does one whose report came too late for its copy, which only the node's own count shows.
+fails_in_stop(Copy, Id, OnNode) ->
     #known{failures = Failures} = Known = known(Copy, Id),
     erase({has_run, Copy, {Id, Failures}}),
-    update({failures_in_stop, node_of(Copy), Id}, 0, fun(Count) -> Count + 1 end),
+    update({failures_in_stop, node_of(Copy), Id}, 0, fun(Count) -> max(Count + 1, OnNode) end),
     Ms = map_get(poll_ms, holt_sim:setting(config)) bsl (failed_runs(Copy, Id) - 1),
     case failed_runs(Copy, Id) < attempts(Id) of
         true -> put({task, Copy, Id}, Known#known{not_before = unix_ms(Copy) + Ms});
@@ -102,8 +103,8 @@ event({task, {_Name, Number}, Report}, Copy) ->
             put({is_ready, Copy, Number}, true);
         {#{Number := {run, Id}}, {failed, Why}} ->
             fails(Copy, Id, Why);
-        {#{Number := {run, Id}}, {failed_in_stop, _Why, _Excused}} ->
-            fails_in_stop(Copy, Id);
+        {#{Number := {run, Id}}, {failed_in_stop, _Why, Excused}} ->
+            fails_in_stop(Copy, Id, Excused);
         {#{Number := {run, Id}}, {returned, Outcome}} ->
             put({is_undelivered, Copy, Id}, true),
             put({task, Copy, Id}, (known(Copy, Id))#known{outcome = binary_to_term(Outcome)});
