@@ -55,7 +55,12 @@ shapes([_Leaf | Tail], Shapes) ->
 shapes(Tuple, Shapes) when is_tuple(Tuple) ->
     in_tuple(tuple_size(Tuple), Tuple, Shapes);
 shapes(#{'__struct__' := Module} = Struct, Shapes) when is_atom(Module) ->
-    shapes(maps:values(Struct), add_shape(Module, maps:keys(Struct), Shapes));
+    case Shapes of
+        #{Module := [Latest | _]} when length(Latest) =:= map_size(Struct) ->
+            in_fields(Latest, Latest, Struct, Shapes);
+        #{} ->
+            shapes(maps:values(Struct), add_shape(Struct, Shapes))
+    end;
 shapes(#{} = Map, Shapes) ->
     shapes(maps:values(Map), shapes(maps:keys(Map), Shapes));
 shapes(_Leaf, Shapes) ->
@@ -65,8 +70,25 @@ shapes(_Leaf, Shapes) ->
 in_tuple(0, _Tuple, Shapes) -> Shapes;
 in_tuple(Index, Tuple, Shapes) -> in_tuple(Index - 1, Tuple, shapes(element(Index, Tuple), Shapes)).
 
--spec add_shape(module(), Keys :: [term()], shapes()) -> shapes().
-add_shape(Module, Keys, Shapes) ->
+%% Walks a struct by the keys of a known shape of its size.  Lists of its own keys and values would
+%% be more garbage than the state is large, and a collection would then copy the new entity's heap.
+-spec in_fields(Left :: [term()], Keys :: [term()], Struct :: map(), shapes()) -> shapes().
+in_fields([], _Keys, _Struct, Shapes) ->
+    Shapes;
+in_fields([Key | Others] = Left, Keys, Struct, Shapes) ->
+    case Struct of
+        #{Key := Value} when is_map(Value); is_tuple(Value); is_list(Value) ->
+            in_fields(Others, Keys, Struct, shapes(Value, Shapes));
+        #{Key := _Leaf} ->
+            in_fields(Others, Keys, Struct, Shapes);
+        _OfOtherShape ->
+            Unseen = maps:without(Keys -- Left, Struct),
+            shapes(maps:values(Unseen), add_shape(Struct, Shapes))
+    end.
+
+-spec add_shape(Struct :: map(), shapes()) -> shapes().
+add_shape(#{'__struct__' := Module} = Struct, Shapes) ->
+    Keys = maps:keys(Struct),
     Known = maps:get(Module, Shapes, []),
     case lists:member(Keys, Known) of
         true -> Shapes;
