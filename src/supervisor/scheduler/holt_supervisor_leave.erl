@@ -5,6 +5,10 @@
 %% A member that is booting gets no children while a booted one takes them, and without active
 %% redistribution it then stays empty.  In a rolling deploy it is often about to be ready.  So the
 %% node first waits for such members, and its children serve meanwhile.
+%%
+%% The peers may stop too.  If all do, the children stay until the supervisor's turn, since later
+%% children may call them while they stop.  For the same reason, a member that has left takes
+%% children again if no other does.  The default instance has no turn in the tree, and always moves.
 -module(holt_supervisor_leave).
 
 -behaviour(holt_leave).
@@ -18,35 +22,46 @@
 -define(POLL_MS, 100).
 -define(ASK_MS, 1000).
 
-%% @doc Waits for the members that are booting.  Returns false for the default instance if the user
-%% has it stay until holt stops.
+-type phase() :: booting | running | stopping.
+-type phases() :: [{node(), phase()}].
+
+%% @doc Waits for the members that are booting.  Returns false if the children are to stay.
 -spec prepare_to_leave(Name :: atom()) -> boolean().
 prepare_to_leave(Name) ->
-    IsDefault = Name =:= holt_parts:supervisor(holt_default),
-    case IsDefault andalso not application:get_env(holt, drain_on_sigterm, true) of
+    case is_default(Name) of
         true ->
-            false;
+            Moves = application:get_env(holt, drain_on_sigterm, true),
+            _ = Moves andalso await_boots(Name, survey(Name)),
+            Moves;
         false ->
-            ok = await_boots(Name),
-            true
+            Phases = survey(Name),
+            ok = await_boots(Name, Phases),
+            lists:usort([Phase || {_Node, Phase} <- Phases]) =/= [stopping]
     end.
 
 %% @doc Moves the children.  Those that no member takes stay until the supervisor's turn, unless its
 %% `shutdown' limits their time.
 -spec leave(Name :: atom()) -> ok.
 leave(Name) ->
-    _OkOrNoTakers =
-        case holt_children:config(Name) of
-            #{shutdown := infinity} -> holt_scheduler:hand_over(Name, sigterm);
-            #{} -> holt_scheduler:hand_over(Name, stop)
-        end,
+    case holt_children:config(Name) of
+        #{shutdown := infinity} ->
+            MayReturn = holt_attributes:takes_children(Name) andalso not is_default(Name),
+            _OkOrNoTakers = holt_scheduler:hand_over(Name, sigterm),
+            _ = MayReturn andalso holt_children:notify(Name, stand_by);
+        #{} ->
+            _OkOrNoTakers = holt_scheduler:hand_over(Name, stop)
+    end,
     ok.
 
+-spec is_default(Name :: atom()) -> boolean().
+is_default(Name) ->
+    Name =:= holt_parts:supervisor(holt_default).
+
 %% The one child of a singleton's supervisor, which has an observer, leaves no member empty.
--spec await_boots(Name :: atom()) -> ok.
-await_boots(Name) ->
+-spec await_boots(Name :: atom(), phases()) -> ok.
+await_boots(Name, Phases) ->
     IsSingleton = is_map_key(observer, holt_children:config(Name)),
-    case holt_keepers:has_any(Name) andalso not IsSingleton andalso booting(Name) of
+    case not IsSingleton andalso booting(Phases) of
         [_ | _] = Nodes -> await_boots(Name, Nodes, holt_node_stop:deadline(boots, ?BOOTS_MS));
         _None -> ok
     end.
@@ -60,14 +75,29 @@ await_boots(Name, Nodes, Deadline) ->
             pass_over(Name, Nodes);
         Ms ->
             ok = timer:sleep(min(Ms, ?POLL_MS)),
-            await_boots(Name, booting(Name), Deadline)
+            await_boots(Name, booting(survey(Name)), Deadline)
     end.
 
--spec booting(Name :: atom()) -> [node()].
-booting(Name) ->
-    Peers = [Peer || {_, Node} = Peer <- peers(Name), holt_heartbeat:state(Node) =:= alive],
-    Calls = [{Node, holt_boot, is_booting, [Its]} || {Its, Node} <- Peers],
-    [Node || {{_, Node}, {ok, true}} <- lists:zip(Peers, holt_remote:multicall(Calls, ?ASK_MS))].
+-spec booting(phases()) -> [node()].
+booting(Phases) ->
+    [Node || {Node, booting} <- Phases].
+
+%% Asks the peers that take children, if there are any to give.  One that is suspect, or does not
+%% answer, counts as running.
+-spec survey(Name :: atom()) -> phases().
+survey(Name) ->
+    Peers = [Peer || holt_keepers:has_any(Name), Peer <- peers(Name)],
+    Alive = [Peer || {_, Node} = Peer <- Peers, holt_heartbeat:state(Node) =:= alive],
+    OfBoots = [{Node, holt_boot, is_booting, [Its]} || {Its, Node} <- Alive],
+    OfStops = [{Node, init, get_status, []} || {_, Node} <- Alive],
+    {Boots, Stops} = lists:split(length(Alive), holt_remote:multicall(OfBoots ++ OfStops, ?ASK_MS)),
+    [{Node, phase(Boot, Stop)} || {{_, Node}, Boot, Stop} <- lists:zip3(Alive, Boots, Stops)] ++
+        [{Node, running} || {_, Node} <- Peers -- Alive].
+
+-spec phase(IsBooting :: holt_remote:answer(), InitStatus :: holt_remote:answer()) -> phase().
+phase(_IsBooting, {ok, {stopping, _}}) -> stopping;
+phase({ok, true}, _InitStatus) -> booting;
+phase(_IsBooting, _InitStatus) -> running.
 
 -spec peers(Name :: atom()) -> [holt_nif:member()].
 peers(Name) ->

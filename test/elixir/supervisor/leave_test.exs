@@ -62,6 +62,64 @@ defmodule Holt.LeaveTest do
     Enum.each([a, b], &Test.kill/1)
   end
 
+  test "a node that has left takes children again if its peer stops too" do
+    %{nodes: [a, b], book: book} = cluster(2)
+    tree = Pod.tree() ++ [Holt.Supervisor.child_spec(name: :one)]
+    boot([a], tree)
+    {:ok, _} = start_child(a, :one, Pod.slow(:slow))
+    for id <- 1..10, do: {:ok, _} = start_child(a, Lab.Unique, Pod.child(id))
+    boot([b], Pod.tree())
+    Lab.ready([a, b], Pod.instances())
+
+    stop(a)
+    held(book, :slow)
+    Lab.await(fn -> length(Lab.alive([b])) == 10 end)
+    stop(b)
+    Lab.await(fn -> length(Lab.alive([a])) == 11 || Lab.alive([a]) end)
+    assert tally(a, {:add, :n}) == %{ok: 10}
+    Enum.each([a, b], &Test.kill/1)
+  end
+
+  @tag :extended
+  test "a node that has left takes a lease again if its peer stops too" do
+    db = Holt.TestDatabase.start()
+    %{nodes: [a, b], book: book} = cluster(2)
+    singleton = {Holt.Singleton, child: Pod.child(:leased), store: Lab.Changes.store()}
+    tree = [:holt_ct_postgres.pool(db), singleton, Holt.Supervisor.child_spec(name: :one)]
+    boot([a], tree)
+    {:ok, _} = start_child(a, :one, Pod.slow(:slow))
+    {:ok, _} = Test.call(a, Holt.Singleton, :await, [:leased, 60_000])
+    boot([b], Enum.drop(tree, -1))
+    Lab.ready([a, b], [:"leased.lease"])
+    runs_on? = fn node -> Keyword.has_key?(Lab.alive([node]), :leased) end
+
+    stop(a)
+    held(book, :slow)
+    Lab.await(fn -> runs_on?.(b) end)
+    stop(b)
+    Lab.await(fn -> runs_on?.(a) end)
+    assert Test.call(a, Holt.Singleton, :call, [:leased, {:add, :n}, 60_000]) == :ok
+    Enum.each([a, b], &Test.kill/1)
+  end
+
+  test "beside peers that all stop, children stay until their turn" do
+    %{nodes: [a, b], book: book} = cluster(2)
+    tree = for name <- [:one, :two], do: Holt.Supervisor.child_spec(name: name)
+    boot([a], tree)
+    for id <- [:one, :two], do: {:ok, _} = start_child(a, id, Pod.slow(id))
+    boot([b], tree ++ [Pod.slow(:gate)])
+    Lab.ready([a, b], [:one, :two])
+
+    stop(b)
+    held(book, :gate)
+    stop(a)
+    held(book, :two)
+    # This outlasts the lead.
+    Process.sleep(1000)
+    refute Enum.any?(Lab.notes(book), &match?({:held, :one, _}, &1))
+    Enum.each([a, b], &Test.kill/1)
+  end
+
   test "the last node stops in the order of its tree" do
     %{nodes: [a, _b], book: book} = cluster(2)
     boot([a], for(name <- [:one, :two], do: Holt.Supervisor.child_spec(name: name)))
