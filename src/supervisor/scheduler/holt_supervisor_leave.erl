@@ -15,7 +15,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([prepare_to_leave/1, leave/1]).
+-export([note_turn/1, prepare_to_leave/1, leave/1]).
 
 %% All supervisors of a node together wait so long for boots.
 -define(BOOTS_MS, 5000).
@@ -24,6 +24,11 @@
 
 -type phase() :: booting | running | stopping.
 -type phases() :: [{node(), phase()}].
+
+%% @doc Notes that the tree is stopping this supervisor.
+-spec note_turn(Name :: atom()) -> ok.
+note_turn(Name) ->
+    holt_node_facts:put({?MODULE, turn, Name}, true).
 
 %% @doc Waits for the members that are booting.  Returns false if the children are to stay.
 -spec prepare_to_leave(Name :: atom()) -> boolean().
@@ -39,16 +44,16 @@ prepare_to_leave(Name) ->
             lists:usort([Phase || {_Node, Phase} <- Phases]) =/= [stopping]
     end.
 
-%% @doc Moves the children.  Those that no member takes stay until the supervisor's turn, unless its
-%% `shutdown' limits their time.
+%% @doc Moves the children.  Those that no member takes run on until the supervisor's turn, unless
+%% that has come or its `shutdown' limits their time.
 -spec leave(Name :: atom()) -> ok.
 leave(Name) ->
-    case holt_children:config(Name) of
-        #{shutdown := infinity} ->
+    case {holt_children:config(Name), holt_node_facts:get({?MODULE, turn, Name})} of
+        {#{shutdown := infinity}, none} ->
             MayReturn = holt_attributes:takes_children(Name) andalso not is_default(Name),
             _OkOrNoTakers = holt_scheduler:hand_over(Name, sigterm),
             _ = MayReturn andalso holt_children:notify(Name, stand_by);
-        #{} ->
+        _Ends ->
             _OkOrNoTakers = holt_scheduler:hand_over(Name, stop)
     end,
     ok.
@@ -89,15 +94,15 @@ survey(Name) ->
     Peers = [Peer || holt_keepers:has_any(Name), Peer <- peers(Name)],
     Alive = [Peer || {_, Node} = Peer <- Peers, holt_heartbeat:state(Node) =:= alive],
     OfBoots = [{Node, holt_boot, is_booting, [Its]} || {Its, Node} <- Alive],
-    OfStops = [{Node, init, get_status, []} || {_, Node} <- Alive],
+    OfStops = [{Node, holt_node_stop, began_ms, []} || {_, Node} <- Alive],
     {Boots, Stops} = lists:split(length(Alive), holt_remote:multicall(OfBoots ++ OfStops, ?ASK_MS)),
     [{Node, phase(Boot, Stop)} || {{_, Node}, Boot, Stop} <- lists:zip3(Alive, Boots, Stops)] ++
         [{Node, running} || {_, Node} <- Peers -- Alive].
 
--spec phase(IsBooting :: holt_remote:answer(), InitStatus :: holt_remote:answer()) -> phase().
-phase(_IsBooting, {ok, {stopping, _}}) -> stopping;
-phase({ok, true}, _InitStatus) -> booting;
-phase(_IsBooting, _InitStatus) -> running.
+-spec phase(IsBooting :: holt_remote:answer(), StopBegan :: holt_remote:answer()) -> phase().
+phase(_IsBooting, {ok, Ms}) when is_integer(Ms) -> stopping;
+phase({ok, true}, _StopBegan) -> booting;
+phase(_IsBooting, _StopBegan) -> running.
 
 -spec peers(Name :: atom()) -> [holt_nif:member()].
 peers(Name) ->

@@ -81,6 +81,23 @@ defmodule Holt.LeaveTest do
   end
 
   @tag :extended
+  test "a child whose turn has come does not start again when its taker goes" do
+    %{nodes: [a, b, _keeps_book], book: book} = cluster(3)
+    boot([a], Pod.tree())
+    {:ok, _} = start_child(a, Lab.Unique, Pod.slow(:slow))
+    boot([b], Pod.tree())
+    Lab.ready([a, b], Pod.instances())
+
+    stop(a)
+    slow = held(book, :slow)
+    :ok = Test.kill(b)
+    Lab.await(fn -> Test.call(a, :holt_view, :present, [Lab.Unique]) == [] end)
+    go(slow)
+    finish(a, held(book, :brake))
+    assert [_once] = for({:held, :slow, pid} <- Lab.notes(book), do: pid)
+  end
+
+  @tag :extended
   test "a node that has left takes a lease again if its peer stops too" do
     db = Holt.TestDatabase.start()
     %{nodes: [a, b], book: book} = cluster(2)
