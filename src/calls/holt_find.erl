@@ -434,7 +434,9 @@ is_taken(#find{sup = Sup, target = {name, Registry, Key, _}} = Find) ->
     Nodes = [Node || {_, Node} <- holt_start_lock:members(Sup)],
     Ms = holt_heartbeat:late_ms(),
     Answers = holt_remote:multicall(Nodes, holt_nif, whereis, [Registry, Key], Ms),
-    [Pid || {_, {ok, Pid}} <- Answers, is_pid(Pid)] =/= [] orelse
+    Holders = lists:usort([Pid || {_, {ok, Pid}} <- Answers, is_pid(Pid)]),
+    %% A peer may still show the name of the very process that has failed.
+    lists:any(fun(Pid) -> describe(Pid) =/= {ok, dead} end, Holders) orelse
         lists:any(fun(Id) -> is_coming(Id, Find) end, candidates(Find)).
 
 -spec is_outdated(Refused :: result()) -> boolean().

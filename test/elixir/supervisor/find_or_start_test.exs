@@ -63,6 +63,20 @@ defmodule Holt.FindOrStartTest do
     end
   end
 
+  test "a failed start is not repeated because a peer still shows its name" do
+    [a, b] = start(distribution: :local)
+    {key, book} = {{:name, 1}, Lab.book(a)}
+    failing = Task.async(fn -> find(a, key, [in_init: {Finding, :obey, [book]}], 10_000) end)
+    first = held(book, 1)
+    Lab.await(fn -> Test.call(b, GenServer, :whereis, [Finding.via(key)]) == first end)
+    replica = :holt_replica.process_name(Lab.Names)
+    :ok = Test.call(b, :sys, :suspend, [replica])
+    tell(first, {:exit, {:shutdown, :no_database}})
+    result = Task.await(failing, :infinity)
+    :ok = Test.call(b, :sys, :resume, [replica])
+    assert result == {:error, {:shutdown, :no_database}}
+  end
+
   test "a caller waits for a move and for a backoff" do
     [a, b] = nodes = start(backoff: %{initial: 300}, max_restarts: 10)
 
