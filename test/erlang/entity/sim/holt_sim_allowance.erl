@@ -3,7 +3,7 @@
 %% when they began.
 -module(holt_sim_allowance).
 
--export([least/2, latest_ms/1]).
+-export([least/2, latest_ms/1, take_overtime/1]).
 -export([event/2, effect/2, accepted/2, cut_off/2, rests/1]).
 
 -import(holt_sim, [fetch/2, update/3]).
@@ -26,6 +26,10 @@ latest_ms(Copy) ->
         {until, Ms} -> Ms;
         undefined -> 0
     end.
+
+%% Returns whether the copy leaves early, and has had no overtime yet.
+take_overtime(Copy) ->
+    get({allowance, Copy}) =:= early andalso put({had_overtime, Copy}, true) =:= undefined.
 
 full_ms() ->
     map_get(handoff_ms, holt_sim:setting(config)).

@@ -64,10 +64,12 @@ has_deferred(Copy) ->
 effect({emit, {activated, _}}, Copy) ->
     put({is_active, Copy}, true),
     keep(Copy);
-%% Only a drain goes on for its late calls, and for no longer than one of them gets.
+%% A drain goes on for its late calls, and so does a copy that leaves early, but only once.  Neither
+%% goes on for longer than one call gets.
 effect({emit, {overtime, Ms}}, Copy) ->
     #{handoff_ms := FullMs} = holt_sim:setting(config),
-    ?ENSURE(Ms =< FullMs andalso is_reason(?MOVED, Copy), {not_stopped, Copy}),
+    IsAllowed = is_reason(?MOVED, Copy) orelse holt_sim_allowance:take_overtime(Copy),
+    ?ENSURE(Ms =< FullMs andalso IsAllowed, {not_stopped, Copy}),
     put({part_ms, Copy}, holt_sim:now() + Ms);
 %% The failure may be that of a continuation of `init/1'.
 effect({emit, {failed, _}}, Copy) ->
