@@ -26,9 +26,9 @@
 #include "work.h"
 
 /* Functions, and two kinds of callbacks. */
-#define CALLS_MAX 132u
-#define OWNER_DOWN 130u
-#define DESTRUCTOR 131u
+#define OWNER_DOWN 150u
+#define DESTRUCTOR (OWNER_DOWN + 1)
+#define CALLS_MAX (DESTRUCTOR + 1)
 
 /* The names that the build has given them. */
 ErlNifEntry *timed_nif_init(void);
@@ -168,6 +168,7 @@ typedef ERL_NIF_TERM (*function)(ErlNifEnv *env, int argc,
 static const function functions[] = { ALL(CALL_NAME) };
 
 #define FUNCTIONS_MAX (sizeof functions / sizeof functions[0])
+_Static_assert(FUNCTIONS_MAX == OWNER_DOWN, "callbacks follow the functions");
 
 /*--------------------------------------------------------------------
  * Callbacks */
