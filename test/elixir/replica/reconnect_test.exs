@@ -54,6 +54,7 @@ defmodule Holt.ReconnectTest do
     assert attempts(b, a) == 0
   end
 
+  @tag :extended
   test "a killed member gets one attempt, and one that has stopped holt gets none" do
     [a, stopped, without_holt, killed] = nodes(4)
     :ok = Test.shutdown(stopped)
@@ -85,6 +86,7 @@ defmodule Holt.ReconnectTest do
     assert Test.call(a, :rpc, :call, [b, :erlang, :node, []]) == {:badrpc, :nodedown}
   end
 
+  @tag :extended
   test "a published message is relayed while an attempt to connect lasts" do
     [a, b, _relay] = nodes(3, instances: [[name: :topics, keys: :group]])
     pid = Test.call(b, Connections, :idle, [])

@@ -19,6 +19,7 @@ defmodule Holt.BootingTest do
     check_boot(old, fn -> Booting.begin_script(old, Booting.tree()) end)
   end
 
+  @tag :extended
   test "a booting node takes over from the last booted one, and shares with another that boots" do
     {cluster, old, new} = beside_booted()
     for kind <- @kinds, do: assert(homes(old, kind, 1..10) == [old])
@@ -92,6 +93,7 @@ defmodule Holt.BootingTest do
     Lab.await(fn -> results.() == %{ok: 24, already_started: 24} end)
   end
 
+  @tag :extended
   test "a boot reads a peer's static children once, however many are ignored" do
     cluster = Test.start_cluster(1, children: [])
     [old] = cluster.nodes

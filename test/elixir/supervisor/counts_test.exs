@@ -20,6 +20,7 @@ defmodule Holt.CountsTest do
     end
   end
 
+  @tag :extended
   @tag skip: :holt_ct_release.missing(:holt_ct_release.previous())
   test "the counts agree beside the previous release" do
     cluster = Test.start_cluster(1, children: tree())

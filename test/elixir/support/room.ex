@@ -58,7 +58,14 @@ defmodule Lab.Room do
   def boot, do: Process.sleep(1000) && :ignore
 
   @doc "For `after_init`: has an unrelated process call the room, and waits for that."
-  def call_by(agent, key), do: Agent.get(agent, __MODULE__, :add, [key], :infinity)
+  def call_by(agent, key), do: Agent.get(agent, __MODULE__, :add_when_named, [key], :infinity)
+
+  @doc "The name of a first start may have yet to reach this node."
+  def add_when_named(state, key) do
+    Lab.await(fn -> GenServer.whereis(via(key)) != nil end)
+    add(state, key)
+  end
+
   def add(_state, key), do: Holt.call(via(key), {:add, :set_up}, :infinity)
 
   @doc "For `in_terminate`: casts to a room once that has exited."
