@@ -1,6 +1,6 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc Entities in SQLite: saving calls beside a bare UPDATE, and pages and copies by the size of
-%% the file.
+%% @doc Entities in SQLite: saving calls beside a bare UPDATE and the previous release, and pages
+%% and copies by the size of the file.
 -module(bench_sqlite).
 
 %% On the conductor
@@ -12,6 +12,8 @@
 -define(LOT, bench_lot).
 -define(ENTITIES, 1000).
 -define(COPY_ROUNDS_MAX, 3).
+-define(TURNS, 20).
+-define(SAVES_PER_TURN, 100).
 
 -spec section(saves | pages | copy, bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 section(Section, Setup, Rounds) ->
@@ -33,7 +35,25 @@ saves(#{work := Work} = Setup, Rounds) ->
     end,
     Row("a saving call, one caller", alone),
     Row("64 callers, 1,000 entities", many),
-    bench_nodes:stop(Node).
+    bench_nodes:stop(Node),
+    beside_previous(Setup, Rounds).
+
+%% Each build has a new file.  They take short turns, since the disk's speed varies.
+beside_previous(#{work := Work} = Setup, Rounds) ->
+    Open = fun(Build, Own) ->
+        Dir = filename:join(Work, lists:concat(["sqlite_", Build])),
+        ok = file:make_dir(Dir),
+        Node = start_node(Own),
+        ok = bench_nodes:call(Node, ?MODULE, open_saves, [Dir]),
+        Node
+    end,
+    Previous = Setup#{ebin := os:getenv("PREVIOUS_EBIN")},
+    Nodes = maps:map(Open, #{holt => Setup, previous => Previous}),
+    Time = fun(Build) -> bench_nodes:call(map_get(Build, Nodes), ?MODULE, save, [holt, turn]) end,
+    Medians = [bench_rows:median_turn(?TURNS, [holt, previous], Time) || _ <- lists:seq(1, Rounds)],
+    Beside = [{previous, "previous build"}],
+    bench_rows:row("one caller, in turns", time, holt, Beside, #{previous => 1.15}, Medians),
+    lists:foreach(fun bench_nodes:stop/1, maps:values(Nodes)).
 
 pages(Setup, Rounds) ->
     bench_rows:title("pages of entities in SQLite, with exqlite", "time per call"),
@@ -120,7 +140,9 @@ open_saves(Dir) ->
 
 %% @doc Returns the nanoseconds per call.  SQLite has one writer at a time, so bare statements are
 %% fastest from one caller.
--spec save(holt | bare, alone | many) -> float().
+-spec save(holt | bare, alone | many | turn) -> float().
+save(holt, turn) ->
+    bench_saves:timed(1, ?SAVES_PER_TURN, fun(_) -> holt_entity:call(bench_entities, 1, add) end);
 save(holt, Load) ->
     bench_saves:run({holt, Load});
 save(bare, Load) ->

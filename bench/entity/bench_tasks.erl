@@ -74,11 +74,7 @@ driver() ->
 %% The two sides take short turns, so a change in the machine's speed affects them alike.
 row(What, Holt, {Other, _Called} = Beside, Goal, Rounds) ->
     Run = fun({Node, Work}) -> bench_nodes:call(Node, ?MODULE, run, [Work]) end,
-    Round = fun(_) ->
-        Turns = bench_rows:rounds(?TURNS, [Holt, Other], Run),
-        maps:map(fun(Side, _) -> bench_rows:median([map_get(Side, T) || T <- Turns]) end, hd(Turns))
-    end,
-    Measured = lists:map(Round, lists:seq(1, Rounds)),
+    Measured = [bench_rows:median_turn(?TURNS, [Holt, Other], Run) || _ <- lists:seq(1, Rounds)],
     bench_rows:row(What, time, Holt, [Beside], #{Other => Goal}, Measured).
 
 %%--------------------------------------------------------------------

@@ -50,8 +50,7 @@ cluster(Setup, Letters) ->
 -spec turns(#{holt | previous => bench_nodes:bench_node()}, work()) -> bench_rows:round().
 turns(Nodes, Work) ->
     Time = fun(Build) -> bench_nodes:call(map_get(Build, Nodes), ?MODULE, time, [Work]) end,
-    Turns = bench_rows:rounds(?TURNS, maps:keys(Nodes), Time),
-    maps:map(fun(Build, _) -> bench_rows:median([map_get(Build, T) || T <- Turns]) end, Nodes).
+    bench_rows:median_turn(?TURNS, maps:keys(Nodes), Time).
 
 %%--------------------------------------------------------------------
 %% On a node

@@ -65,11 +65,7 @@ prepare(Count, Contenders) ->
 %% @doc Returns each contender's nanoseconds per call, as the median of its turns.
 -spec run([atom()], Turns :: pos_integer()) -> bench_rows:round().
 run(Contenders, Turns) ->
-    All = bench_rows:rounds(Turns, Contenders, fun stretch/1),
-    maps:from_list([
-        {Who, bench_rows:median([map_get(Who, Turn) || Turn <- All])}
-     || Who <- Contenders
-    ]).
+    bench_rows:median_turn(Turns, Contenders, fun stretch/1).
 
 -spec stretch(atom()) -> float().
 stretch(Who) ->

@@ -8,7 +8,7 @@
 -module(bench_rows).
 
 -export([start/0, all/0, if_full/1]).
--export([rounds/3, part/2, title/2, row/6, note/2]).
+-export([rounds/3, median_turn/3, part/2, title/2, row/6, note/2]).
 -export([median/1, percentile/2, thousands/1, in/2, ratio/1]).
 
 -export_type([round/0, other/0, result/0, unit/0]).
@@ -65,6 +65,12 @@ rounds(Rounds, Contenders, Measure) ->
         maps:from_list([{Contender, Measure(Contender)} || Contender <- rotate(Round, Contenders)])
      || Round <- lists:seq(1, Rounds)
     ].
+
+%% @doc One round, in which the contenders take short turns: contender => its median turn.
+-spec median_turn(Turns :: pos_integer(), [Who], fun((Who) -> number())) -> #{Who => float()}.
+median_turn(Turns, Contenders, Measure) ->
+    All = rounds(Turns, Contenders, Measure),
+    maps:from_list([{Who, median([map_get(Who, Turn) || Turn <- All])} || Who <- Contenders]).
 
 rotate(Round, List) ->
     {Front, Back} = lists:split(Round rem length(List), List),

@@ -41,7 +41,7 @@ defmodule Holt.GuaranteesTest do
           "via_test",
           "holt_nodes_SUITE",
           "holt_named_soak_SUITE:nothing_is_lost_or_doubled",
-          "holt_named_deploy_SUITE:scale_to_one",
+          "holt_entity_faults_SUITE:retried_calls_leave_a_frozen_node",
           "script_test:a lone script handles its casts",
           "holt_entity_sim_SUITE:no_seed_breaks_a_rule",
           "holt_copy_plan_tests"
