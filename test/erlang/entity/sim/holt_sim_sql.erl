@@ -87,6 +87,7 @@ statement(Operation, Jobs, Process, Finish) ->
 
 %% As holt_store_trial, whose row concerns no entity.
 trial(Process, Finish) ->
+    put({is_trial, Process}, true),
     Run = fun() -> unless_paused(save, fun() -> ok end) end,
     sql(save, Run, Process, fun
         ({_, Result}) -> Finish(Result);
@@ -183,11 +184,18 @@ send(Operation, Run, {Node, _} = Process, Then) ->
         twice -> at(1, world, Run), at(between(1, 20), world, fun() -> Return({resent, Run()}) end);
         late -> at(holt_sim:delay(), world, Run), Return(closed);
         lost -> at(1, world, fun() -> Run(), Return(closed) end);
-        hangs -> at(holt_sim:delay(), world, fun() -> Return({ok, Run()}) end);
+        hangs -> at(hang_ms(Process), world, fun() -> Return({ok, Run()}) end);
         busy -> Return(busy);
         bad_row -> Return(bad_row);
         Unknown -> at(1, world, fun() -> holt_sim:chance(50) andalso Run(), Return(Unknown) end)
     end.
+
+%% The rules allow for one time limit of a statement.  A trial has those of three.
+hang_ms(Process) ->
+    Ms = holt_sim:delay(),
+    #{store_ms := Limit} = holt_sim:setting(config),
+    get({is_trial, Process}) =:= true andalso holt_sim:note_trouble(min(Ms, 3 * Limit) - Limit),
+    Ms.
 
 %%--------------------------------------------------------------------
 %% The table: `Key => {Token, Data, Due}'
