@@ -11,7 +11,7 @@
 
 -export([new_table/0, sweep/0]).
 %% For waiters
--export([until/4, await/3, subscribe/2, unsubscribe/2]).
+-export([until/4, await/3, rest/3, subscribe/2, unsubscribe/2]).
 %% For the processes that announce changes
 -export([wake/2, wake_all/1, wake_changed/2, follow_ms/0]).
 
@@ -62,9 +62,14 @@ keep_trying(Topics, Try, Deadline, Late) ->
 %% for at most `Ms'.  It may wake earlier.
 -spec await([topic()], Try :: fun(() -> again | term()), Ms :: non_neg_integer()) -> term().
 await(Topics, Try, Ms) ->
+    rest(Topics, Try, min(Ms, ?CHECK_MS)).
+
+%% @doc Like {@link await/3}, for a caller that loses nothing but this time if it is not woken.
+-spec rest([topic()], Try :: fun(() -> again | term()), Ms :: non_neg_integer()) -> term().
+rest(Topics, Try, Ms) ->
     Alias = alias([reply]),
     Keys = [{element(1, Topic), element(2, Topic), Alias} || Topic <- Topics],
-    MaxMs = insert(Keys, ?CHECK_MS),
+    MaxMs = insert(Keys, ?RESUBSCRIBE_MS),
     _ = [gen_server:cast(Reader, follow) || {_, _, Reader} <- Topics],
     try Try() of
         again ->

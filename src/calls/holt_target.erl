@@ -17,11 +17,13 @@
 
 %% `again': look for the process at once.  `pause': do so after a backoff, since no change will
 %% announce that a failure is over.  `wait': do so when the closed gate or the target has changed.
+%% `rest': do so after this time, unless the courier is woken (holt_backlog:topic/2).
 %% `await', from absent/4: do so when the target or one of these topics has changed.
 -type step() ::
     {done, result()}
     | {send, pid(), Request :: term()}
     | {again | pause | wait, Request :: term()}
+    | {rest, Ms :: pos_integer(), Request :: term()}
     | {await, [holt_wait:topic()]}.
 
 %% `casts' is a call without a timeout, to a process whose gate never closes.  Plain messages have

@@ -36,6 +36,10 @@
 %% The operations of deliver/3 and offer/3.
 -define(IS_INTERNAL(Kind), (Kind =:= stream orelse Kind =:= audit)).
 
+%% The limits of a courier's pause after its entity has failed to start.
+-define(REST_MS_MIN, 500).
+-define(REST_MS_MAX, 8000).
+
 -record(request, {
     operation :: holt_entity_protocol:operation(),
     ticket :: holt_entity_row:ticket() | none,
@@ -61,6 +65,8 @@
     activated = none :: {holt_entity_gate:holder(), holt_deadline:deadline()} | none,
     %% Members whose code is older than the entity's stored state.
     older = [] :: [holt_nif:member()] | unknown,
+    %% When the entity has first failed to start for these casts.
+    failing_since = none :: integer() | none,
     history = holt_entity_retry:new() :: holt_entity_retry:history()
 }).
 
@@ -487,12 +493,18 @@ failed(Failure, Pid, Entity, #request{operation = Operation, ticket = Ticket} = 
     end.
 
 %% A C program waits for its confirmed cast, so it gets the failure as a caller does.
+%%
+%% Each start costs a load and the user's code, and many ids may never start.  So a courier pauses
+%% for as long as the failure has lasted.  A request behind it ends that pause.
 -spec not_started(#request{}) -> holt_target:step().
 not_started(#request{is_borrowed = true} = Request) ->
     {done, give_up(Request)};
-not_started(#request{history = History} = Request) ->
+not_started(#request{failing_since = none} = Request) ->
+    not_started(Request#request{failing_since = holt_deadline:now_ms()});
+not_started(#request{history = History, failing_since = Since} = Request) ->
     ok = holt_outbox:start_failed(holt_entity_retry:failure(History)),
-    {pause, Request}.
+    Ms = min(max(holt_deadline:now_ms() - Since, ?REST_MS_MIN), ?REST_MS_MAX),
+    {rest, holt_backoff:jitter(Ms, make_ref()), Request}.
 
 -spec note(Why :: term(), #request{}) -> #request{}.
 note(Why, #request{history = History} = Request) ->

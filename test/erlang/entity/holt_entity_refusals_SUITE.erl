@@ -21,7 +21,11 @@ all() ->
         call_after_a_cast_fails,
         too_large_cast_waits_for_its_callback,
         deep_id_is_refused_everywhere
-    ] ++ holt_ct:extended([casts_are_dropped_together_after_a_minute]).
+    ] ++
+        holt_ct:extended([
+            failing_start_is_repeated_seldom,
+            casts_are_dropped_together_after_a_minute
+        ]).
 
 init_per_testcase(_Case, Config) ->
     ok = logger:add_handler(?MODULE, ?MODULE, #{config => self()}),
@@ -73,6 +77,18 @@ casts_to_a_refused_id_are_logged(_Config) ->
     set_fault(none),
     ?assertEqual([], call(a, get)).
 
+%% Many ids may fail at once, and each start costs a load.  The pauses are at least 0.375 s, and
+%% then three quarters of the time since the first start.
+failing_start_is_repeated_seldom(_Config) ->
+    start(#{}),
+    [] = call(b, get),
+    set_fault({report, self()}),
+    cast(a, {add, 1}),
+    [First, _, _, _, Fifth] = [receive {started, Ms} -> Ms end || _ <- lists:seq(1, 5)],
+    ?assert(Fifth - First >= 2000, Fifth - First),
+    set_fault(none),
+    ?assertEqual([1], call(a, get)).
+
 casts_are_dropped_together_after_a_minute(_Config) ->
     start(#{}),
     set_fault(crash),
@@ -80,7 +96,7 @@ casts_are_dropped_together_after_a_minute(_Config) ->
     [cast(a, {add, N}) || N <- lists:seq(1, 5)],
     await_log("gave up delivering 5 casts"),
     {call_count, Starts} = erlang:trace_info({?MODULE, init, 1}, call_count),
-    ?assert(Starts < 200),
+    ?assert(Starts < 20),
     set_fault(none),
     ?assertEqual([], call(a, get)).
 
@@ -197,6 +213,7 @@ unless_faulty(Result) ->
     case persistent_term:get({?MODULE, fault}) of
         none -> Result;
         crash -> exit(down);
+        {report, Test} -> exit(Test ! {started, erlang:monotonic_time(millisecond)});
         Other -> Other
     end.
 
