@@ -61,6 +61,17 @@ defmodule Holt.EntitySecretsTest do
     refute inspect(failure) <> log =~ "made-up"
   end
 
+  test "a crash searches the state once" do
+    search = {:holt_entity_redaction, :of_state, 1}
+    Code.ensure_loaded!(:holt_entity_redaction)
+    1 = :erlang.trace_pattern(search, true, [:call_count])
+    on_exit(fn -> :erlang.trace_pattern(search, false, [:call_count]) end)
+
+    crash({:run, & &1.locale})
+    :ok = Holt.Entity.stop(Session, 1)
+    assert :erlang.trace_info(search, :call_count) == {:call_count, 1}
+  end
+
   test "the kind, the stack, the request and what is not of the state stay" do
     {_failure, log} = crash({:unknown, @user.token})
     assert log =~ "FunctionClauseError"
