@@ -96,6 +96,29 @@ defmodule Holt.StoredFormatsTest do
     assert :holt_entity.peek(Tasks, :ended) == {:ok, [{:ok, 1}, :set]}
   end
 
+  test "a task that 0.11.0 has put off for lack of a place runs", %{db: db} do
+    restore(db, "row_2_waits.sql")
+    assert [[data]] = sql(db, "SELECT data FROM holt_store WHERE due_ms > 0")
+    assert data =~ "waits"
+    start(db, Tasks, %{poll_ms: 200})
+
+    Lab.await(fn -> :holt_entity.peek(Tasks, :put_off) != {:ok, [:set]} end)
+    assert :holt_entity.peek(Tasks, :put_off) == {:ok, [{:ok, 1}, :set]}
+  end
+
+  @tag extended: true, skip: :holt_ct_release.missing(@previous)
+  test "the previous release runs that task too", %{db: db} do
+    restore(db, "row_2_waits.sql")
+    children = [:holt_ct_postgres.pool(db), type(Tasks, %{poll_ms: 200})]
+    cluster = Lab.cluster(1, children: children, args: :holt_ct_release.args(@previous))
+    [old] = Lab.ready(cluster.nodes, [Tasks])
+    peek = fn -> Test.call(old, :holt_entity, :peek, [Tasks, :put_off]) end
+
+    Lab.await(fn -> peek.() != {:ok, [:set]} end)
+    assert peek.() == {:ok, [{:ok, 1}, :set]}
+    :ok = Test.shutdown(old)
+  end
+
   test "the marks of a copy by 0.8.0 open its target, and close its source", %{db: db} do
     restore(db, "copy_marks_1.sql")
     start(db, @lot, %{store: :holt_ct_postgres.store(%{table: :target})})
