@@ -212,6 +212,8 @@ full_queue_refuses_loads(_Config) ->
 %% is active, for its saves.  A few calls may time out if the machine slows down at the end.
 excess_of_a_herd_is_refused(_Config) ->
     start(#{store_concurrency => 1}),
+    %% A type's first load comes with up to four more statements, which would take half of the time.
+    1 = call(first, {add, n}),
     Ids = lists:seq(1, 2000),
     [
         begin

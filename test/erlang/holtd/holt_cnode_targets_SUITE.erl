@@ -88,17 +88,16 @@ append(Number, State) ->
 entities_can_be_down(Config) ->
     on_own_nodes(fun fill_an_entity/1, Config).
 
+%% An entity that waits for its store has a process, and so would not be down.
 fill_an_entity(Config) ->
-    Start = fun() ->
-        ignore = holt_ct_types:define([stranded]),
-        Store = {holt_ct_tenant_store, #{refusal => fun() -> {error, busy} end}},
-        holt_entity:start_link(stranded, #{store => Store})
-    end,
-    with_program(stranded, [], stranded, Start, Config, fun(_Nodes, C, _Self) ->
+    Start = fun() -> holt_entity:start_link(?TYPE, #{}) end,
+    Id = {crashes, in_init},
+    with_program(?TYPE, [], ?TYPE, Start, Config, fun(_Nodes, C, _Self) ->
+        ?assertMatch({exited, _, _}, run(C, call, ?TYPE, Id, get)),
         {ok, _, _} = run(C, set_timeout, null, null, null, 2000),
         ?assertMatch(
             {Code, _, _} when Code =:= not_found orelse Code =:= ok,
-            run(C, many_casts, stranded, 1, <<0:(1 bsl 23)>>, 200)
+            run(C, many_casts, ?TYPE, Id, <<0:(1 bsl 23)>>, 200)
         )
     end).
 
