@@ -53,7 +53,7 @@ exited(Reason, #{now := Now} = Exit, #life{phase = Phase, goal = Goal} = Before,
 
 %% A named process may run before its application has started and after that has stopped.
 -spec cause(Reason :: term(), IsCrash :: boolean(), holt_lifecycle:exit(), life()) -> cause().
-cause(Reason, IsCrash, #{now := Now} = Exit, #life{excuse = Excuse}) ->
+cause(Reason, IsCrash, #{now := Now} = Exit, #life{excuse = Excuse, restart = Restart}) ->
     case {Exit, Excuse} of
         {#{node := stopping}, _} when IsCrash; Reason =:= shutdown -> node_stops;
         {_, {lost_name, Until}} when Now =< Until -> lost_name;
@@ -61,8 +61,9 @@ cause(Reason, IsCrash, #{now := Now} = Exit, #life{excuse = Excuse}) ->
         {_, {given_state, Until}} when Now < Until, IsCrash, Reason =/= killed -> given_state;
         {#{node := booting}, _} when IsCrash; Reason =:= shutdown -> excused;
         {#{on_handoff := true}, _} when IsCrash -> excused;
-        %% The exit may as well be the child's own, so the backoff has to limit such restarts.
-        {#{in_stop := true}, _} -> excused;
+        %% The exit may as well be the child's own, so the backoff has to limit such restarts.  A
+        %% temporary child is not worth the risk of running a finished job twice.
+        {#{in_stop := true}, _} when Restart =:= transient -> excused;
         _ -> own
     end.
 
