@@ -18,8 +18,9 @@
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, terminate/2]).
 
 -define(ASK_MS, 1000).
-%% The other hosts' turns wait no longer for the entities.  The type's own turn still does.
--define(LEAVE_MS, 60000).
+%% The leave waits no longer for the entities, but the type's own turn does.  Until that turn they
+%% take calls, so renewed long polls would hold up the tree for as long as it waited here.
+-define(LEAVE_MS, 500).
 
 -type config() :: holt_entity_config:config().
 
