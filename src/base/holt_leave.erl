@@ -39,6 +39,10 @@
 -callback prepare_to_leave(Name :: term()) -> boolean().
 %% Returns when no more of the host's work can move.
 -callback leave(Name :: term()) -> ok.
+%% Returns at once how many children have yet to leave.
+-callback remaining(Name :: term()) -> non_neg_integer().
+
+-optional_callbacks([remaining/1]).
 
 -record(data, {
     plan = holt_leave_plan:new() :: holt_leave_plan:plan(),
@@ -151,6 +155,12 @@ handle_cast(_Message, Data) ->
 %% @private
 %% A worker that crashes is logged, and its host stops at its turn.
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
+handle_info({?MODULE, {lead_over, Host}, Before}, Data) ->
+    HasProgressed = fun({Of, Count}) -> remaining(Of, Data) < Count end,
+    case lists:any(HasProgressed, Before) of
+        true -> {noreply, step({progressed, Host}, Data)};
+        false -> {noreply, step({lead_over, Host}, Data)}
+    end;
 handle_info({?MODULE, Event}, Data) ->
     {noreply, step(Event, Data)};
 handle_info({{worker, Host}, _Monitor, process, _, _}, #data{workers = Workers} = Data) ->
@@ -186,8 +196,9 @@ effect({prepare, Host}, #data{hosts = Hosts, workers = Workers} = Data) ->
 effect({leave, Host}, #data{workers = Workers} = Data) ->
     map_get(Host, Workers) ! leave,
     Data;
-effect({timer, Ms, Event}, Data) ->
-    _ = erlang:send_after(Ms, self(), {?MODULE, Event}),
+effect({timer, Ms, Event}, #data{plan = Plan} = Data) ->
+    Counts = [{Host, remaining(Host, Data)} || Host <- holt_leave_plan:awaited(Plan)],
+    _ = erlang:send_after(Ms, self(), {?MODULE, Event, Counts}),
     Data;
 effect({reply, From, Reply}, Data) ->
     ok = gen_server:reply(From, Reply),
@@ -197,6 +208,14 @@ effect({end_members, Roots}, Data) ->
     Stop = fun(Root) -> proc_lib:stop(Root, shutdown, infinity) end,
     _ = holt_parallel:map(Stop, Roots, holt_deadline:timeout_ms(infinity)),
     Data.
+
+-spec remaining(Host :: pid(), #data{}) -> non_neg_integer().
+remaining(Host, #data{hosts = Hosts}) ->
+    lists:sum([
+        Module:remaining(Name)
+     || {ok, {Module, Name}} <- [maps:find(Host, Hosts)],
+        erlang:function_exported(Module, remaining, 1)
+    ]).
 
 -spec work({module(), Name :: term()}, Host :: pid(), Server :: pid()) -> ok.
 work({Module, Name}, Host, Server) ->

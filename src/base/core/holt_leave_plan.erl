@@ -11,6 +11,9 @@
 %% <em>lead</em>.  So a quick stop keeps the tree's order, and a slow one costs its slowest host,
 %% and a lead for each other one.
 %%
+%% A lead in which children have ended is renewed.  Those that remain may be queuing for a pool or
+%% for the CPU, and with the next host's children in that queue they would miss their `shutdown'.
+%%
 %% Some work of a stop needs a resource that several hosts <em>share</em>, such as a pool.  A host
 %% passes that work on as a <em>debt</em>, and the last one to stop gets all debts.  The resource is
 %% earlier in the tree than each of them, so it still runs then.
@@ -23,6 +26,8 @@
 %% A `terminate/2' may call a child that is earlier in the tree.  That child would refuse the call
 %% if both began to move at the same instant.
 -define(LEAD_MS, 500).
+%% All hosts together get so many renewals, which come to 20 s.
+-define(RENEWALS_MAX, 40).
 
 %% A process.  The plan only compares these.
 -type id() :: term().
@@ -33,7 +38,8 @@
     %% After `start' the caller stops its own host, and does not wait for the others.
     | start
     | {turn, id(), From :: term()}
-    | {prepared | left | lead_over, Host :: id()}
+    %% `progressed' comes in place of `lead_over' if children have ended during that lead.
+    | {prepared | left | lead_over | progressed, Host :: id()}
     | {settles, id(), Resource :: term(), Debts :: [term()], From :: term()}
     | {lingers, Member :: id()}
     | node_ends.
@@ -51,6 +57,7 @@
     %% The hosts that are leaving, and the one that still has its lead.
     leaving = [] :: [id()],
     leader = none :: {host, id()} | none,
+    renewals = ?RENEWALS_MAX :: non_neg_integer(),
     %% The turn that holds up the tree.
     turn = none :: {id(), From :: term()} | none,
     sharers = #{} :: #{Resource :: term() => [id(), ...]},
@@ -102,6 +109,10 @@ event({prepared, Host}, #plan{prepared = Prepared} = Plan) ->
 event({left, Host}, #plan{queue = Queue, leaving = Leaving} = Plan) ->
     Fewer = Plan#plan{queue = lists:delete(Host, Queue), leaving = lists:delete(Host, Leaving)},
     event({lead_over, Host}, Fewer);
+event({progressed, Host}, #plan{leader = {host, Host}, renewals = Left} = Plan) when Left > 0 ->
+    {Plan#plan{renewals = Left - 1}, [{timer, ?LEAD_MS, {lead_over, Host}}]};
+event({progressed, Host}, Plan) ->
+    event({lead_over, Host}, Plan);
 event({lead_over, Host}, #plan{leader = {host, Host}} = Plan) ->
     {Plan#plan{leader = none}, []};
 event({lead_over, _Earlier}, Plan) ->

@@ -15,12 +15,14 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([note_turn/1, prepare_to_leave/1, leave/1]).
+-export([note_turn/1, prepare_to_leave/1, leave/1, remaining/1]).
 
 %% All supervisors of a node together wait so long for boots.
 -define(BOOTS_MS, 5000).
 -define(POLL_MS, 100).
 -define(ASK_MS, 1000).
+%% A member whose peers have gone during its leave waits so long for its turn.
+-define(TURN_MS, 1000).
 
 -type phase() :: booting | running | stopping.
 -type phases() :: [{node(), phase()}].
@@ -52,11 +54,30 @@ leave(Name) ->
         {#{shutdown := infinity}, none} ->
             MayReturn = holt_attributes:takes_children(Name) andalso not is_default(Name),
             _OkOrNoTakers = holt_scheduler:hand_over(Name, sigterm),
-            _ = MayReturn andalso holt_children:notify(Name, stand_by);
+            _ = MayReturn andalso stand_by(Name);
         _Ends ->
             _OkOrNoTakers = holt_scheduler:hand_over(Name, stop)
     end,
     ok.
+
+%% The turn usually comes at once.  Children that started now would only have to terminate again.
+-spec stand_by(Name :: atom()) -> ok.
+stand_by(Name) ->
+    case peers(Name) of
+        [] ->
+            #{process := Scheduler} = holt_children:config(Name),
+            _ = erlang:send_after(?TURN_MS, Scheduler, stand_by),
+            ok;
+        [_ | _] ->
+            holt_children:notify(Name, stand_by)
+    end.
+
+-spec remaining(Name :: atom()) -> non_neg_integer().
+remaining(Name) ->
+    case holt_nif:children_count(Name) of
+        {invalid, _Stopped} -> 0;
+        {_Known, Here} -> Here
+    end.
 
 -spec is_default(Name :: atom()) -> boolean().
 is_default(Name) ->

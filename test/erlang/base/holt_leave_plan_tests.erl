@@ -9,11 +9,14 @@
 
 -define(SEEDS, 3000).
 -define(LEAD_MS, 500).
+-define(RENEWED_MS, 20000).
 
 -record(host, {
     prepare_ms :: non_neg_integer(),
     %% `stays': it has no peer.
     leave_ms :: non_neg_integer() | stays,
+    %% Some of its children end in each lead.
+    is_steady :: boolean(),
     turn :: waits | starts | is_killed,
     has_nested :: boolean(),
     pool :: 1..3
@@ -46,10 +49,16 @@ rules_notice_a_broken_plan_test_() ->
         ({reply, From, [_ | Others]}) -> [{reply, From, Others}];
         (Effect) -> [Effect]
     end,
+    NoRenewal = fun
+        ({timer, Ms, Event} = Effect) -> [Effect, {timer, Ms, {unrenewed, Event}}];
+        (Effect) -> [Effect]
+    end,
     Play = fun(Tamper) -> [play(Seed, Tamper) || Seed <- lists:seq(1, 100)] end,
     [
         ?_assertThrow({broken, Rule, _Seed}, Play(Tamper))
-     || {Rule, Tamper} <- [{order, NoLead}, {time, NoOverlap}, {debts, NoDebts}]
+     || {Rule, Tamper} <- [
+            {order, NoLead}, {order, NoRenewal}, {time, NoOverlap}, {debts, NoDebts}
+        ]
     ].
 
 %% Returns how many hosts have left.
@@ -74,6 +83,7 @@ host(HasPeers) ->
     #host{
         prepare_ms = pick([0, 1, 1, 300, 5000]),
         leave_ms = pick([stays | [Ms || HasPeers, Ms <- [0, 2, 499, 500, 700, 7000]]]),
+        is_steady = rand:uniform(2) =:= 1,
         turn = pick([waits, waits, waits, starts, is_killed]),
         has_nested = rand:uniform(6) =:= 1,
         pool = rand:uniform(3)
@@ -137,6 +147,12 @@ act({resume, Id}, World) ->
         true -> World;
         false -> exit_host(Id, step({lingers, {member, Id}}, note({resumed, Id}, World)))
     end;
+act({event, {unrenewed, Event}}, World) ->
+    step(Event, World);
+act({event, {lead_over, Id}}, #world{hosts = Hosts} = World) when
+    (map_get(Id, Hosts))#host.is_steady
+->
+    step({progressed, Id}, World);
 act({event, Event}, World) ->
     step(Event, World).
 
@@ -178,23 +194,28 @@ movers(Hosts) ->
 time_of(What, Log) ->
     element(1, lists:keyfind(What, 2, Log)).
 
-%% Each host leaves once, after the later one is done or has had its lead.
+%% Each host leaves once, after the later one is done or has had its lead.  That of a steady one
+%% lasts for as long as there can be renewals.
 keeps_order(Log, Hosts) ->
     Begun = [Id || {_, {began, Id}} <- Log],
     Follows = fun({Later, Id}) ->
-        Free = min(time_of({began, Later}, Log) + ?LEAD_MS, time_of({left, Later}, Log)),
-        time_of({began, Id}, Log) >= Free
+        Renewed = [?RENEWED_MS || (map_get(Later, Hosts))#host.is_steady],
+        LeadEnds = lists:max([time_of({began, Later}, Log) + ?LEAD_MS | Renewed]),
+        time_of({began, Id}, Log) >= min(LeadEnds, time_of({left, Later}, Log))
     end,
     Pairs = [{Later, Id} || Later <- Begun, Id <- Begun, Id < Later],
     Begun =:= lists:reverse(movers(Hosts)) andalso lists:all(Follows, Pairs).
 
-%% The waits for peers count once, and so does the slowest host.  Each other costs at most a lead.
+%% The waits for peers count once, and so does the slowest host.  Each other costs at most a lead,
+%% and the steady ones their renewals.
 is_in_time(Log, Hosts) ->
     Prepare = lists:max([Ms || #host{prepare_ms = Ms} <- maps:values(Hosts)]),
     Times = [(map_get(Id, Hosts))#host.leave_ms || Id <- movers(Hosts)],
     [Slowest | Others] = lists:reverse(lists:sort([0 | Times])),
     Leads = lists:sum([min(Ms, ?LEAD_MS) || Ms <- Others]),
-    time_of({resumed, 0}, Log) =< Prepare + Slowest + Leads.
+    Steady = [Ms || #host{is_steady = true, leave_ms = Ms} <- maps:values(Hosts), Ms =/= stays],
+    Renewed = min(?RENEWED_MS, lists:sum(Steady)),
+    time_of({resumed, 0}, Log) =< Prepare + Slowest + Leads + Renewed.
 
 %% No turn that has waited ends a host, and the node no member, while work could still move.
 ends_no_member_early(Log, Hosts) ->
