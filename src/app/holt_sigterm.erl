@@ -1,7 +1,8 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Hands over the processes of the default instance before any application stops.  It would
-%% otherwise stop after the user's application, which its processes may need.
+%% otherwise stop after the user's application, which its processes may need.  Before that, the node
+%% waits for the members that are booting ({@link holt_supervisor_leave}).
 %%
 %% This handler of `erl_signal_server' runs before OTP's own, which calls `init:stop/0'.  A stop
 %% without a signal runs the kernel's `shutdown_func', in the application controller.
@@ -68,19 +69,24 @@ begin_stop() ->
     ok = holt_node_stop:note_request(),
     %% The log handlers of other applications stop before holt does.
     ok = holt_log_merge:flush(),
+    await(fun hand_over/0).
+
+-spec hand_over() -> ok | false.
+hand_over() ->
+    ok = holt_supervisor_leave:await_boots(),
     case holt_parts:settings(holt_default) of
-        #{supervisor := Supervisor} -> hand_over(Supervisor);
-        {invalid, _} -> ok
+        #{supervisor := Supervisor} ->
+            holt_supervisor_leave:prepare_to_leave(Supervisor) andalso
+                holt_supervisor_leave:leave(Supervisor);
+        {invalid, _} ->
+            ok
     end.
 
 %% OTP's handler stops the node as soon as this one returns, so this one has to wait.  A signal that
 %% halts the node ends the wait, and is put back for the handlers to act on.
--spec hand_over(Supervisor :: atom()) -> ok.
-hand_over(Supervisor) ->
-    {_, Monitor} = spawn_monitor(fun() ->
-        holt_supervisor_leave:prepare_to_leave(Supervisor) andalso
-            holt_supervisor_leave:leave(Supervisor)
-    end),
+-spec await(Work :: fun(() -> term())) -> ok.
+await(Work) ->
+    {_, Monitor} = spawn_monitor(Work),
     receive
         {'DOWN', Monitor, process, _, _} ->
             ok;

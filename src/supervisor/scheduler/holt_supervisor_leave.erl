@@ -4,7 +4,8 @@
 %%
 %% A member that is booting gets no children while a booted one takes them, and without active
 %% redistribution it then stays empty.  In a rolling deploy it is often about to be ready.  So the
-%% node first waits for such members, and its children serve meanwhile.
+%% node first waits for such members, and its children serve meanwhile.  It does so before its tree
+%% stops, where the wait would count against the `shutdown' in a child specification.
 %%
 %% The peers may stop too.  If all do, the children stay until the supervisor's turn, since later
 %% children may call them while they stop.  For the same reason, a member that has left takes
@@ -15,14 +16,12 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([note_turn/1, prepare_to_leave/1, leave/1, remaining/1]).
+-export([note_turn/1, await_boots/0, prepare_to_leave/1, leave/1, remaining/1]).
 
 %% All supervisors of a node together wait so long for boots.
 -define(BOOTS_MS, 5000).
 -define(POLL_MS, 100).
 -define(ASK_MS, 1000).
-%% A member whose peers have gone during its leave waits so long for its turn.
--define(TURN_MS, 1000).
 
 -type phase() :: booting | running | stopping.
 -type phases() :: [{node(), phase()}].
@@ -32,17 +31,35 @@
 note_turn(Name) ->
     holt_node_facts:put({?MODULE, turn, Name}, true).
 
-%% @doc Waits for the members that are booting.  Returns false if the children are to stay.
+%% @doc Waits for the members that are booting, unless this node has done so already.
+-spec await_boots() -> ok.
+await_boots() ->
+    IsFirst = holt_node_facts:put_new({?MODULE, boots, awaited}, true),
+    Names = [Name || IsFirst, Name <- holt_admission:supervisors(), not is_singleton(Name)],
+    _ = holt_parallel:map(fun await_boots/1, Names, ?BOOTS_MS),
+    ok.
+
+-spec await_boots(Name :: atom()) -> ok.
+await_boots(Name) ->
+    case booting(survey(Name)) of
+        [] ->
+            ok;
+        [_ | _] ->
+            ok = timer:sleep(?POLL_MS),
+            await_boots(Name)
+    end.
+
+%% @doc Returns false if the children are to stay.
 -spec prepare_to_leave(Name :: atom()) -> boolean().
 prepare_to_leave(Name) ->
     case is_default(Name) of
         true ->
             Moves = application:get_env(holt, drain_on_sigterm, true),
-            _ = Moves andalso await_boots(Name, survey(Name)),
+            _ = Moves andalso pass_over(Name, booting(survey(Name))),
             Moves;
         false ->
             Phases = survey(Name),
-            ok = await_boots(Name, Phases),
+            _ = is_singleton(Name) orelse pass_over(Name, booting(Phases)),
             lists:usort([Phase || {_Node, Phase} <- Phases]) =/= [stopping]
     end.
 
@@ -52,24 +69,35 @@ prepare_to_leave(Name) ->
 leave(Name) ->
     case {holt_children:config(Name), holt_node_facts:get({?MODULE, turn, Name})} of
         {#{shutdown := infinity}, none} ->
-            MayReturn = holt_attributes:takes_children(Name) andalso not is_default(Name),
-            _OkOrNoTakers = holt_scheduler:hand_over(Name, sigterm),
-            _ = MayReturn andalso stand_by(Name);
+            leave_before_turn(Name, is_default(Name));
         _Ends ->
-            _OkOrNoTakers = holt_scheduler:hand_over(Name, stop)
-    end,
-    ok.
+            _OkOrNoTakers = holt_scheduler:hand_over(Name, stop),
+            ok
+    end.
 
-%% The turn usually comes at once.  Children that started now would only have to terminate again.
--spec stand_by(Name :: atom()) -> ok.
-stand_by(Name) ->
-    case peers(Name) of
-        [] ->
-            #{process := Scheduler} = holt_children:config(Name),
-            _ = erlang:send_after(?TURN_MS, Scheduler, stand_by),
-            ok;
-        [_ | _] ->
-            holt_children:notify(Name, stand_by)
+-spec leave_before_turn(Name :: atom(), IsDefault :: boolean()) -> ok.
+leave_before_turn(Name, true) ->
+    _OkOrNoTakers = holt_scheduler:hand_over(Name, sigterm),
+    ok;
+leave_before_turn(Name, false) ->
+    {_, Monitor} = spawn_monitor(fun() ->
+        MayReturn = holt_attributes:takes_children(Name),
+        _OkOrNoTakers = holt_scheduler:hand_over(Name, sigterm),
+        MayReturn andalso holt_children:notify(Name, stand_by)
+    end),
+    await_moves(Name, Monitor).
+
+%% Once the last peer has gone, a child that ends before the supervisor's turn starts here again,
+%% and has to terminate twice.  So the tree then goes on to that turn, and waits there.
+-spec await_moves(Name :: atom(), Monitor :: reference()) -> ok.
+await_moves(Name, Monitor) ->
+    receive
+        {'DOWN', Monitor, process, _, _} -> ok
+    after ?POLL_MS ->
+        case peers(Name) of
+            [] -> ok;
+            [_ | _] -> await_moves(Name, Monitor)
+        end
     end.
 
 -spec remaining(Name :: atom()) -> non_neg_integer().
@@ -84,25 +112,9 @@ is_default(Name) ->
     Name =:= holt_parts:supervisor(holt_default).
 
 %% The one child of a singleton's supervisor, which has an observer, leaves no member empty.
--spec await_boots(Name :: atom(), phases()) -> ok.
-await_boots(Name, Phases) ->
-    IsSingleton = is_map_key(observer, holt_children:config(Name)),
-    case not IsSingleton andalso booting(Phases) of
-        [_ | _] = Nodes -> await_boots(Name, Nodes, holt_node_stop:deadline(boots, ?BOOTS_MS));
-        _None -> ok
-    end.
-
--spec await_boots(Name :: atom(), Booting :: [node()], holt_deadline:deadline()) -> ok.
-await_boots(_Name, [], _Deadline) ->
-    ok;
-await_boots(Name, Nodes, Deadline) ->
-    case holt_deadline:left(Deadline) of
-        0 ->
-            pass_over(Name, Nodes);
-        Ms ->
-            ok = timer:sleep(min(Ms, ?POLL_MS)),
-            await_boots(Name, booting(survey(Name)), Deadline)
-    end.
+-spec is_singleton(Name :: atom()) -> boolean().
+is_singleton(Name) ->
+    is_map_key(observer, holt_children:config(Name)).
 
 -spec booting(phases()) -> [node()].
 booting(Phases) ->
@@ -130,7 +142,9 @@ peers(Name) ->
     [Peer || {_, Node} = Peer <- holt_placement:takers(Name), Node =/= node()].
 
 %% If all peers are booting, they get the children.
--spec pass_over(Name :: atom(), Booting :: [node(), ...]) -> ok.
+-spec pass_over(Name :: atom(), Booting :: [node()]) -> ok.
+pass_over(_Name, []) ->
+    ok;
 pass_over(Name, Nodes) ->
     #{redistribution := Redistribution} = holt_children:config(Name),
     StaysEmpty = Redistribution =/= active andalso length(peers(Name)) > length(Nodes),

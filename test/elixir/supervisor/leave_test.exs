@@ -433,7 +433,7 @@ defmodule Holt.LeaveTest do
     {[a, b, new], book}
   end
 
-  defp boots, do: {:holt_node_stop, :deadline, :boots}
+  defp boots, do: {:holt_supervisor_leave, :boots, :awaited}
 
   defp boot(nodes, tree),
     do: for(node <- nodes, do: :ok = Test.call(node, Lab.Boot, :start, [tree]))
