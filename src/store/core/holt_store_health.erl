@@ -107,6 +107,8 @@
     verdict :: verdict(),
     method = undecided :: undecided | by_checks | by_writes,
     writes = #writes{} :: #writes{},
+    %% Whether the latest check that has ended could not even read.
+    is_unreadable = false :: boolean(),
     doubt = none :: #doubt{} | none,
     %% The checks that have passed in a row since this node was lost.
     streak = 0 :: non_neg_integer(),
@@ -261,11 +263,17 @@ begin_doubt(Health) ->
 -spec judge(result(), NowMs :: integer(), health()) -> {ok | error | none, health()}.
 judge(ok, _Now, Health) ->
     {ok, Health#health{method = by_checks}};
+%% The outage is over.  An idle node would otherwise add its failures to those of the next outage,
+%% and compare them with the checks that a peer has passed in between.
+judge(readable, Now, #health{is_unreadable = true} = Health) when
+    Health#health.method =/= by_checks
+->
+    judge(readable, Now, Health#health{is_unreadable = false, doubt = none});
 judge(readable, Now, #health{writes = Writes} = Health) when Health#health.method =/= by_checks ->
     Used = Health#health{method = by_writes, writes = Writes#writes{unused = none}},
     by_writes(Writes#writes.unused, Now, Used);
 judge(_Failure, _Now, Health) ->
-    {error, Health}.
+    {error, Health#health{is_unreadable = true}}.
 
 -spec by_writes(Latest :: Outcome, NowMs :: integer(), health()) -> {Outcome, health()} when
     Outcome :: ok | error | none.

@@ -115,6 +115,15 @@ one_failed_write_is_one_failed_check_test() ->
     ?assertEqual([{ask, 2}], [Ask || {ask, _} = Ask <- Effects]),
     ?assertEqual(read, holt_store_health:question(Health)).
 
+%% The peer has passed its checks between two outages, while this node had nothing to write.
+outages_are_not_added_up_test() ->
+    Failures = fun(Ids) -> [{checked, Id, error} || Id <- Ids] end,
+    Begin = [timeout, {checked, 1, readable}, {observed, error}, {report, peer, 2, {1, 0}}],
+    Idle = [{checked, 9, readable}, {checked, 10, readable}],
+    Events = Begin ++ Failures(lists:seq(3, 8)) ++ Idle ++ Failures(lists:seq(11, 16)),
+    {Health, _Effects} = steps(Events ++ [{report, peer, 2, {1, 40}}]),
+    ?assertEqual(able, holt_store_health:verdict(Health)).
+
 store_that_has_taken_the_id_cannot_refuse_it_test() ->
     Events = [timeout, {checked, 1, ok}, {observed, error}, {checked, 3, readable}],
     {Health, _Effects} = steps(Events),
