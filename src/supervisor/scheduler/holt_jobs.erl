@@ -50,7 +50,7 @@ new(Name) ->
 %%--------------------------------------------------------------------
 %% The jobs of this member's children
 
-%% @doc Adds a job of a keeper.  A start is added only for a child that this member owns.
+%% @doc Adds a job of a keeper.  A start is added if this member owns the child, or has its keeper.
 -spec add(holt_lanes:key(), holt_lifecycle:why() | retry, Due :: now | integer(), jobs()) -> jobs().
 add({start, Id} = Key, _Why, _Due, #jobs{hung = Hung} = Jobs) when is_map_key(Id, Hung) ->
     %% The move is added only now, because the interruption may have killed the keeper.
@@ -62,8 +62,12 @@ add({start, Id} = Key, Why, Due, #jobs{name = Name} = Jobs) ->
             {State, Child} = holt_child:decode(Value),
             Lane = {start_lane(Why, State), function_name(Name, Child)},
             queue(Key, {Lane, start, start}, Due, Jobs);
-        _ ->
-            Jobs
+        _NotOurs ->
+            %% A keeper asks only once, and the child may be back before it reads the record.
+            case holt_keepers:find(Name, Id) of
+                {ok, _} -> queue(Key, {{retry, function_of(Name, Id)}, start, start}, Due, Jobs);
+                error -> Jobs
+            end
     end;
 add({Kind, Id} = Key, Why, Due, #jobs{name = Name} = Jobs) ->
     Class =

@@ -39,6 +39,7 @@ groups() ->
             member_joins_and_children_move_to_it,
             supervisor_is_killed_and_its_children_run_once,
             cut_off_and_back_each_runs_once,
+            loser_that_has_crashed_runs_when_the_winner_is_lost,
             few_stop_without_a_quorum,
             few_stop_when_a_module_says_so,
             generated_children_are_where_their_like_are,
@@ -291,6 +292,34 @@ cut_off_and_back_each_runs_once(Config) ->
     await_once(Nodes, ?COUNT + 2),
     %% Who was alone has evicted nobody.
     ?assertEqual([], [Pid || Pid <- Pids, node(Pid) =/= C] -- running(A, Sup)).
+
+%% The keeper asks for a start while the winner has the record, and reads it when that is lost.
+loser_that_has_crashed_runs_when_the_winner_is_lost(Config) ->
+    {Sup, [A, B, C] = Nodes} = start_everywhere(Config, #{}),
+    [Id | _] = [N || {N, Pid} <- lists:enumerate(start_many(A, Sup, ?COUNT)), node(Pid) =/= C],
+    await_running(Nodes, Sup, ?COUNT),
+    Cut = fun() -> [ok = holt_test:cut(C, Node) || Node <- [A, B]] end,
+    Heal = fun() -> [ok = holt_test:heal(C, Node) || Node <- [A, B]] end,
+    IsOwner = fun() -> element(1, call(C, holt_nif, child_get, [Sup, Id])) =:= here end,
+    Copies = fun() -> call(C, holt_keepers, process, [Sup, Id]) end,
+    Scheduler = {holt_children:process_name(Sup), C},
+    _ = Cut(),
+    await_running_on([C], Sup, [C], ?COUNT),
+    {ok, Keeper} = call(C, holt_keepers, find, [Sup, Id]),
+    ok = call(C, sys, suspend, [Scheduler]),
+    _ = Heal(),
+    holt_ct:await_equal(false, IsOwner),
+    true = call(C, erlang, exit, [hd(Copies()), kill]),
+    holt_ct:await_equal([], Copies),
+    ok = call(C, sys, suspend, [Keeper]),
+    ok = call(C, sys, resume, [Scheduler]),
+    _Handled = call(C, sys, get_status, [Scheduler]),
+    _ = Cut(),
+    holt_ct:await_equal(true, IsOwner),
+    ok = call(C, sys, resume, [Keeper]),
+    await_running_on([C], Sup, [C], ?COUNT),
+    _ = Heal(),
+    await_once(Nodes, ?COUNT).
 
 few_stop_without_a_quorum(Config) ->
     {Sup, [A, B, C] = Nodes} = start_everywhere(Config, #{distribution => uniform_quorum}),
