@@ -160,7 +160,7 @@ call(Name, Request) ->
 %% A via tuple may be that of a unique {@link holt_registry}, of {@link holt_names}, of
 %% {@link holt_singleton} or of this module. Any other goes to `gen_server:call/3', and so do a
 %% pid, a registered atom, `{Name, Node}' and `{global, Name}': such a request does not follow a
-%% move. A process that has the whole address as its name in the default instance comes first.
+%% move. But if you have registered that same term as a name in `holt', its holder gets the request.
 %%
 %% ```
 %%   1> {ok, _} = holt_registry:start_link(#{name => doc_rooms}).
