@@ -26,8 +26,9 @@
 %% A `terminate/2' may call a child that is earlier in the tree.  That child would refuse the call
 %% if both began to move at the same instant.
 -define(LEAD_MS, 500).
-%% All hosts together get so many renewals, which come to 20 s.
--define(RENEWALS_MAX, 40).
+%% All hosts together get so many renewals, which come to 15 s.  With 5 s for booting members and
+%% 5 s for the last host's children, a stop then fits into the usual grace period of 30 s.
+-define(RENEWALS_MAX, 30).
 
 %% A process.  The plan only compares these.
 -type id() :: term().

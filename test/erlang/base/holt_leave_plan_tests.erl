@@ -9,7 +9,7 @@
 
 -define(SEEDS, 3000).
 -define(LEAD_MS, 500).
--define(RENEWED_MS, 20000).
+-define(RENEWED_MS, 15000).
 
 -record(host, {
     prepare_ms :: non_neg_integer(),

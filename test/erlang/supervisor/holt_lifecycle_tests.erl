@@ -54,6 +54,13 @@ exit_by_a_link_is_neither_final_nor_a_crash_test() ->
     Own = {exited, shutdown, Exit#{by_link := false}},
     ?assertMatch({_, [{finish, []}]}, play([Own], running(5000))).
 
+shutdown_during_a_stop_restarts_a_transient_child_but_no_temporary_one_test() ->
+    Exit = #{now => 0, node => running, on_handoff => false, by_link => false, in_stop => true},
+    {Transient, _} = play([{exited, shutdown, Exit}], running(5000)),
+    ?assertEqual(down, holt_lifecycle:phase(Transient)),
+    Temporary = holt_lifecycle:new(self(), temporary, 5000, seed),
+    ?assertMatch({_, [{finish, []}]}, play([{exited, shutdown, Exit}], Temporary)).
+
 slow_failure_tries_another_member_at_once_test() ->
     Start = [{admitted, start, start}, {placed, here, holt_lifecycle:unaware()}, prepared],
     Down = holt_lifecycle:new(waiting, permanent, 5000, seed),
