@@ -12,6 +12,9 @@
 %% entity waits for.  A type whose entities stop promptly will hold up nothing, and opens again.
 %% Types that have peers close only after 10 s, since the held calls may time out.
 %%
+%% A type that has left holds back the same calls.  Renewed long polls would otherwise keep its last
+%% entities for twice their time.
+%%
 %% Casts are held back too once their time is over ({@link holt_outbox:await/2}).  No turn waits for
 %% them any more, but each would have to wait for the handler that a backlog has begun last.
 -module(holt_entity_closing).
@@ -70,8 +73,14 @@ review(_Config, false) ->
 -spec holds(module(), Caller :: pid()) -> boolean().
 holds(Type, Caller) ->
     IsClosed = holt_node_facts:get({?MODULE, closed, Type}) =:= true,
-    IsClosed andalso is_turn(holt_node_facts:get({?MODULE, turn})) andalso
+    (IsClosed orelse has_left(Type)) andalso is_turn(holt_node_facts:get({?MODULE, turn})) andalso
         not holt_entity_context:works_for_entity(Caller).
+
+%% The first turn begins with the node's leave, which may wait for children that call entities.
+-spec has_left(module()) -> boolean().
+has_left(Type) ->
+    holt_node_facts:get({?MODULE, passivation}) =/= none andalso
+        holt_entity_leave:is_away(holt_entity_config:find(Type)).
 
 %% The gap counts from the first call that finds the turn ended.
 -spec is_turn(Supervisor :: pid() | none) -> boolean().

@@ -14,7 +14,7 @@
 -behaviour(gen_server).
 -behaviour(holt_leave).
 
--export([has_had_turn/1, prepare_to_leave/1, leave/1]).
+-export([has_had_turn/1, is_away/1, prepare_to_leave/1, leave/1]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, terminate/2]).
 
 -define(ASK_MS, 1000).
@@ -60,6 +60,7 @@ ask_to_leave(Host) ->
         exit:_Stopped -> ok
     end.
 
+%% @doc Returns whether a type leaves new entities to its peers.
 -spec is_away(config()) -> boolean().
 is_away(#{supervisor := Sup} = Config) ->
     not holt_attributes:takes_children(Sup) andalso has_peers(Config).

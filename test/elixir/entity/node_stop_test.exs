@@ -93,6 +93,22 @@ defmodule Holt.NodeStopTest do
   end
 
   @tag :extended
+  test "during a turn, an entity that leaves early holds back a remote caller", context do
+    %{a: a, b: b, book: book} = context
+    boot([a, b], for(type <- [Second, First], do: {type, handoff_ms: 120_000}), [First, Second])
+    poll = keep_busy(context, Second, :defer)
+    handler = keep_busy(context, First, :hold)
+    Test.call(a, Stopping, :note_returns, [[{:holt_entity_closing, :holds, 2}]])
+
+    stop(a)
+    attempt = fn -> Test.call(b, Lab, :attempt, [Second, :call, [:defer, :node, 1000]]) end
+    Lab.await(fn -> attempt.() != a and true in returns(book, :holds) end, 30_000)
+    go(poll)
+    assert Test.call(b, Second, :call, [:defer, :node, 50_000]) == b
+    go(handler)
+  end
+
+  @tag :extended
   test "renewed long polls keep a leaving entity only for a while", context do
     %{a: a, b: b, book: book} = context
     boot([a, b], [Brake, First], [First])
