@@ -20,7 +20,9 @@
 
 -type name() :: {Registry :: atom(), Key :: term()}.
 %% The terms that are hidden, and the strings that are hidden inside of others too.
--type secrets() :: {#{term() => []}, Parts :: [binary()]}.
+-type secrets() :: {#{term() => []}, parts()}.
+%% A pattern of the strings' first bytes, and the strings, the longest first.
+-type parts() :: {Heads :: binary:cp(), [binary()]} | none.
 
 %% @doc Returns the names that the calling keeper has remembered.
 -spec own() -> [name()].
@@ -93,7 +95,15 @@ without_arguments(Reason, Arguments) ->
     Whole = [Term || Term <- Arguments, is_list(Term) orelse is_map(Term)],
     Parts = [Text || Text <- Strings, is_binary(Text), byte_size(Text) >= ?PART_BYTES_MIN],
     Hidden = maps:without([[], #{}, <<>>], maps:from_keys(Whole ++ Strings, [])),
-    hide(Reason, {Hidden, lists:sublist(Parts, ?PARTS_MAX)}).
+    hide(Reason, {Hidden, parts(lists:sublist(Parts, ?PARTS_MAX))}).
+
+%% A pattern of several strings takes 2 kB for each of their bytes, so it has only their heads.
+-spec parts([binary()]) -> parts().
+parts([]) ->
+    none;
+parts(Strings) ->
+    Heads = binary:compile_pattern([binary:part(Text, 0, ?PART_BYTES_MIN) || Text <- Strings]),
+    {Heads, lists:sort(fun(A, B) -> byte_size(A) >= byte_size(B) end, Strings)}.
 
 -spec strings(term(), Found) -> Found when Found :: [binary() | string()].
 strings(Text, Found) when is_binary(Text) ->
@@ -118,8 +128,11 @@ strings_in(End, Found) -> strings(End, Found).
 -spec hide(term(), secrets()) -> term().
 hide(Text, {Hidden, _Parts}) when is_binary(Text), is_map_key(Text, Hidden) ->
     <<"(hidden)">>;
-hide(Text, {_Hidden, [_ | _] = Parts}) when is_binary(Text) ->
-    binary:replace(Text, Parts, <<"(hidden)">>, [global]);
+hide(Text, {_Hidden, {Heads, Parts}}) when is_binary(Text) ->
+    case binary:match(Text, Heads) of
+        nomatch -> Text;
+        _Found -> lists:foldl(fun hide_part/2, Text, Parts)
+    end;
 hide(Term, {Hidden, _Parts}) when is_map_key(Term, Hidden) ->
     hidden;
 hide({Module, Function, Arguments, Location}, Secrets) when
@@ -134,6 +147,10 @@ hide(Map, Secrets) when is_map(Map) ->
     maps:map(fun(_Key, Value) -> hide(Value, Secrets) end, Map);
 hide(Other, _Secrets) ->
     Other.
+
+-spec hide_part(Part :: binary(), Text :: binary()) -> binary().
+hide_part(Part, Text) when byte_size(Part) > byte_size(Text) -> Text;
+hide_part(Part, Text) -> binary:replace(Text, Part, <<"(hidden)">>, [global]).
 
 -spec hide_each(term(), secrets()) -> term().
 hide_each([Head | Tail], Secrets) -> [hide(Head, Secrets) | hide_each(Tail, Secrets)];
