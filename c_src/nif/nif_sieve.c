@@ -16,7 +16,10 @@
 
 /* As in nif_value.c. */
 #define PERCENT_BYTES 512u
-#define DIRTY_BYTES 16384u
+
+/* No more of a copied value is read.  The rest would need a dirty scheduler,
+ * and on a busy host the way there takes longer than decoding the value. */
+#define READ_BYTES_MAX 16384u
 
 /* The sizes of a clause's three parts, and a test's kind and size. */
 #define CLAUSE_HEAD 3u
@@ -448,18 +451,10 @@ nif_sieve_passes(const struct nif_sieve *sieve, struct nif_values *values,
 /*--------------------------------------------------------------------
  * Copies of large values */
 
-/* Reports the work of reading a value.  False: it needs a dirty scheduler. */
-static bool
-may_read_here(ErlNifEnv *env, const ErlNifBinary *value)
+static void
+report_read(ErlNifEnv *env, const struct holt_etf_reader *term)
 {
-  if (!nif_on_normal_scheduler()) {
-    return true;
-  }
-  if (value->size > DIRTY_BYTES) {
-    return false;
-  }
-  (void)enif_consume_timeslice(env, 1 + (int)(value->size / PERCENT_BYTES));
-  return true;
+  (void)enif_consume_timeslice(env, 1 + (int)(left(term) / PERCENT_BYTES));
 }
 
 static bool
@@ -475,13 +470,14 @@ arguments_of(ErlNifEnv *env, const ERL_NIF_TERM argv[], ErlNifBinary *value,
 ERL_NIF_TERM
 nif_may_match(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
+  (void)argc;
   ErlNifBinary value;
   ErlNifBinary sieve;
   if (!arguments_of(env, argv, &value, &sieve)) {
     return enif_make_badarg(env);
   }
   const struct holt_etf_reader term =
-    value_of(value.data, value.size, SIZE_MAX);
+    value_of(value.data, value.size, READ_BYTES_MAX);
   struct tests clauses = tests_of(&sieve);
   struct clause clause;
   unsigned searches = 0;
@@ -489,9 +485,7 @@ nif_may_match(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
     if (clause.value.at == clause.value.end) {
       return nif_atoms.is_true;
     }
-    if (!may_read_here(env, &value)) {
-      return nif_go_dirty(env, "may_match", nif_may_match, argc, argv);
-    }
+    report_read(env, &term);
     if (may_match(clause.value, term, &searches)) {
       return nif_atoms.is_true;
     }
@@ -545,12 +539,14 @@ encoded_map(ErlNifEnv *env, const struct pairs *pairs)
 ERL_NIF_TERM
 nif_with_fields(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
+  (void)argc;
   ErlNifBinary value;
   ErlNifBinary bytes;
   if (!arguments_of(env, argv, &value, &bytes)) {
     return enif_make_badarg(env);
   }
-  const struct holt_etf_reader map = value_of(value.data, value.size, SIZE_MAX);
+  const struct holt_etf_reader map =
+    value_of(value.data, value.size, READ_BYTES_MAX);
   if (left(&map) < MAP_HEAD || map.at[0] != MAP_TAG) {
     return argv[0];
   }
@@ -558,9 +554,7 @@ nif_with_fields(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   struct pairs pairs = { .count = 0 };
   for (const uint8_t *key = next_test(&keys); key != NULL;
        key = next_test(&keys)) {
-    if (!may_read_here(env, &value)) {
-      return nif_go_dirty(env, "with_fields", nif_with_fields, argc, argv);
-    }
+    report_read(env, &map);
     if (!add_pair(&pairs, map, key)) {
       return argv[0];
     }

@@ -8,7 +8,7 @@
 %% argument of a field's test is the test of its key, and then those of its value.
 %%
 %% A scan holds the instance's lock, so of a value that is too large to decode there it reads only
-%% the start, and returns a copy. `holt_nif:may_match/2' then tests all of it, without the lock.
+%% the start, and returns a copy. `holt_nif:may_match/2' then tests 16 KiB, without the lock.
 -module(holt_sieve).
 
 -export([new/1, keys/1, is_variable/1, constant/1]).

@@ -13,6 +13,7 @@ all() ->
         random_queries_agree_with_ets,
         only_matching_values_are_decoded,
         only_used_fields_are_decoded,
+        values_need_no_dirty_scheduler_each,
         one_holder_is_read_without_the_others,
         pids_of_other_instances_are_found
     ].
@@ -96,6 +97,39 @@ only_used_fields_are_decoded(_Config) ->
         Queries
     ).
 
+%% The native code reads 16 KiB of a value, which end at each byte of the fields in turn.
+values_need_no_dirty_scheduler_each(_Config) ->
+    Sizes = lists:seq(16300, 16400),
+    _ = [
+        {ok, _} = holt_registry:register(large_unique, Size, Value)
+     || Size <- Sizes,
+        Value <- [#{1 => <<0:Size/unit:8>>, level => 1000, role => {admin, <<"all">>}}]
+    ],
+    Select = fun(Pattern, Body) ->
+        [Found || Key <- Sizes, Found <- select_by_key(Key, Pattern, Body)]
+    end,
+    Tracer = self(),
+    Query = fun() ->
+        1 = erlang:trace(self(), true, [running, scheduler_id, {tracer, Tracer}]),
+        {
+            Select(#{level => 1000, role => {admin, '$1'}}, '$1'),
+            Select(#{level => 1001}, true),
+            Select(#{role => {admin, <<"any">>}}, true)
+        }
+    end,
+    {Pid, Monitor} = spawn_monitor(fun() -> exit({done, Query()}) end),
+    receive
+        {'DOWN', Monitor, process, Pid, Reason} ->
+            ?assertEqual({done, {[<<"all">> || _ <- Sizes], [], []}}, Reason)
+    end,
+    ok = await_traces(),
+    {messages, Traces} = process_info(self(), messages),
+    %% A dirty scheduler has the id 0.
+    ?assertEqual([], lists:usort([Function || {trace, _, in, Function, 0} <- Traces])).
+
+select_by_key(Key, Pattern, Body) ->
+    holt_registry:select(large_unique, [{{Key, '_', Pattern}, [], [Body]}]).
+
 one_holder_is_read_without_the_others(_Config) ->
     ok = fill(fun(_) -> self() end),
     [First | _] = holt_registry:lookup(large_duplicate, topic),
@@ -158,12 +192,15 @@ traced({Module, _, _} = Function, Query) ->
         receive
             {'DOWN', Monitor, process, Pid, Reason} -> Reason
         end,
+    ok = await_traces(),
+    1 = erlang:trace_pattern(Function, false, [global]),
+    {Result, calls(Pid)}.
+
+await_traces() ->
     Delivered = erlang:trace_delivered(all),
     receive
         {trace_delivered, all, Delivered} -> ok
-    end,
-    1 = erlang:trace_pattern(Function, false, [global]),
-    {Result, calls(Pid)}.
+    end.
 
 calls(Pid) ->
     receive
