@@ -8,8 +8,9 @@
  *
  * A program that casts to many unknown keys of a plain registry cannot afford a
  * round trip for each.  So for a second after a denial, it is refused any key
- * that has not lost a holder (lost_keys.h) without a question.  The replica may
- * lag behind a start, so the reply to a call ends that second.
+ * that has not lost a holder (lost_keys.h) without a question.  But a message
+ * or a reply can announce a key that has yet to reach the replica.  So a denial
+ * counts only if its question was asked well after the latest of those.
  *
  * When room is short, the question has the form `surplus'.  The relays then
  * also deny a child that is down, as opposed to one that is moving. */
@@ -24,6 +25,10 @@
 
 /* One round trip in this time hardly slows a program down. */
 #define UNASKED_MS 1000u
+
+/* A name can take longer than a message: by this time, for the turn of its
+ * replica process, and by a round trip, which the question covers. */
+#define LAG_MS 20u
 
 static struct catalog_key
 question_key(uint64_t number)
@@ -64,6 +69,13 @@ ask_relay(void *user, struct relay *relay, struct term_slice instance)
   term_writer_deinit(&message);
 }
 
+static bool
+has_recent_denial(const struct program *program)
+{
+  return program->denied_ms >= program->notified_ms + LAG_MS &&
+         uv_now(program->server->config.loop) < program->denied_ms + UNASKED_MS;
+}
+
 bool
 question_is_needless(const struct errand *errand)
 {
@@ -71,8 +83,7 @@ question_is_needless(const struct errand *errand)
   struct server *const server = lane->server;
   const struct term_slice key = errand->request.key;
   if (errand->request.op != SOCKET_SEND || lane->trip.relay != NULL ||
-      errand->question.asked_ms != 0 ||
-      uv_now(server->config.loop) >= lane->program->unasked_until_ms) {
+      errand->question.asked_ms != 0 || !has_recent_denial(lane->program)) {
     return false;
   }
   return !lost_keys_has(&server->lost_keys, errand->instance, key) ||
@@ -91,7 +102,7 @@ remember_denial(const struct errand *errand)
   if (errand->request.op != SOCKET_SEND || errand->is_owned) {
     return;
   }
-  lane->program->unasked_until_ms = uv_now(server->config.loop) + UNASKED_MS;
+  lane->program->denied_ms = errand->question.asked_ms;
   if (errand->question.unanswered > 0) {
     return;
   }

@@ -225,7 +225,7 @@ ties_take_reply(struct program *program, struct term_slice message)
   if (tie != NULL && tie->is_call) {
     const struct term_slice reply =
       term_slice(reader.at, (size_t)(reader.end - reader.at));
-    program->unasked_until_ms = 0; /* The call may have started a process. */
+    program_note_notified(program);
     if (tie->is_to_entity) {
       entity_result(program, id, tie->peer, tie->other, reply);
     } else if (tie->trip != TIES_DIRECT) {

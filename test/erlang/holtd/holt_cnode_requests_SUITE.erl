@@ -35,6 +35,7 @@ in_a_cluster(Config) ->
         fun keys_and_pids_need_no_round_trips/2,
         fun a_reply_follows_a_message_by_pid/2,
         fun unknown_keys_need_no_round_trips/2,
+        fun a_message_can_announce_a_key/2,
         fun a_reply_follows_a_cast/2,
         fun an_exit_follows_the_casts/2,
         fun a_start_gets_its_reply/2,
@@ -295,7 +296,7 @@ a_reply_follows_a_message_by_pid(#{nodes := [A | _]} = World, C) ->
     ?assertEqual({reply, Call, pong}, next(C)),
     ?assertMatch({ok, [2], _}, run(C, call, null, Told, log)).
 
-%% The daemon asks once a second, after a call, and about each key that has lost its holder.
+%% The daemon asks once a second, after a reply, and about each key that has lost its holder.
 unknown_keys_need_no_round_trips(#{nodes := [A | _] = Nodes, daemon := Daemon} = World, C) ->
     take_down(World, A, resting),
     [Gone] = start_plain(World, A, gone, 1),
@@ -317,6 +318,20 @@ unknown_keys_need_no_round_trips(#{nodes := [A | _] = Nodes, daemon := Daemon} =
     ?OK = run(C, cast, ?R, newcomer, 1),
     ok = call(A, sys, resume, ['holt.sessions']),
     holt_ct:await_equal([1], fun() -> log(A, newcomer) end).
+
+%% The daemon has yet to hear of the name when the message arrives.
+a_message_can_announce_a_key(#{nodes := [A | _]}, C) ->
+    ?OK = run(C, register, ?R, gateway),
+    {ok, Self, _} = run(C, whereis, ?R, gateway),
+    Start = [holt_ct_program:via(?R, announced), holt_ct_session, {announced, 0}, []],
+    ok = call(A, sys, suspend, ['holt.sessions']),
+    {ok, _} = call(A, gen_server, start, Start),
+    expect(not_found, "no process", run(C, cast, ?R, offline, 0)),
+    _ = call(A, erlang, send, [Self, announced]),
+    {info, announced, _} = next(C),
+    ?OK = run(C, cast, ?R, announced, 1),
+    ok = call(A, sys, resume, ['holt.sessions']),
+    holt_ct:await_equal([1], fun() -> log(A, announced) end).
 
 a_reply_follows_a_cast(#{nodes := [A | _]} = World, C) ->
     Pid = start(World, A, asker),
