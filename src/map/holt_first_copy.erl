@@ -105,13 +105,23 @@ possible_members(Map, Owner, Nodes) ->
         {ok, Members} ->
             [
                 {map_name(Name, Map, Owner), Node}
-             || Node <- Nodes,
+             || Node <- Nodes -- idle_daemons(Map, Owner),
                 may_be_member(Node),
                 {Name, _} <- holt_members:on_node(Node, Members)
             ];
         _Stopped ->
             []
     end.
+
+%% A daemon runs the map of a registry's metadata even if it is empty.  Nothing starts it here then.
+-spec idle_daemons(Map :: atom(), owner()) -> [node()].
+idle_daemons(Map, Owner) ->
+    [
+        Node
+     || not holt_nif:is_open(Map),
+        #{member := {_, Node}, actor := Actor} <- holt_view:present(Owner),
+        holt_actor:is_daemon(Actor)
+    ].
 
 -spec map_name(PeerName :: atom(), Map :: atom(), owner()) -> atom().
 map_name(Name, Map, Map) -> Name;

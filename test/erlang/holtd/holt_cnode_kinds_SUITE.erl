@@ -26,6 +26,7 @@ groups() ->
     [
         {shared, [], [
             map_is_that_of_the_nodes,
+            unused_metadata_is_not_awaited,
             children_are_those_of_the_nodes
         ]},
         {own, [], [
@@ -98,6 +99,17 @@ heard(Ref) ->
         {holt, Ref, _, Changes} -> Changes
     after 10000 -> error(nothing_heard)
     end.
+
+%% The daemon runs the map for the metadata, and no node does.
+unused_metadata_is_not_awaited(Config) ->
+    {Reg, [A | _]} = {registry(Config), nodes_of(Config)},
+    Meta = holt_meta:name(Reg),
+    _ = start(A, holt_registry, #{name => Reg}),
+    Daemon = start_daemon(Config, instance(atom_to_list(Meta), "map") ++ ["--peer", peer_name(A)]),
+    _ = holt_ct_daemon:members([A], Reg, [Daemon]),
+    ok = call(A, holt_first_copy, await, [Meta, Reg, 10000]),
+    ?assertMatch({_Actor, [_ | _]}, call(A, holt_node_facts, get, [{holt_first_copy, Meta}])),
+    holt_daemon:stop(Daemon).
 
 children_are_those_of_the_nodes(Config) ->
     {Sup, [A, B] = Nodes} = {registry(Config), nodes_of(Config)},
