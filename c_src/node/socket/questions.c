@@ -8,8 +8,9 @@
  *
  * A program that casts to many unknown keys of a plain registry cannot afford a
  * round trip for each.  So for a second after a denial, it is refused any key
- * that has not lost a holder (lost_keys.h) without a question.  But a message
- * or a reply can announce a key that has yet to reach the replica.  So a denial
+ * that has not lost a holder (lost_keys.h) without a question.  That may be a
+ * key that has yet to reach the replica, so this holds only for a program that
+ * misses often.  A message or a reply can announce such a key, so a denial
  * counts only if its question was asked well after the latest of those.
  *
  * When room is short, the question has the form `surplus'.  The relays then
@@ -25,6 +26,11 @@
 
 /* One round trip in this time hardly slows a program down. */
 #define UNASKED_MS 1000u
+
+/* A program misses often if its misses, at this time each, are a second ahead
+ * of the clock: after 20 at once, or with more than 20 in each second. */
+#define MISS_MS 50u
+#define OFTEN_MS 1000u
 
 /* A name can take longer than a message: by this time, for the turn of its
  * replica process, and by a round trip, which the question covers. */
@@ -69,26 +75,49 @@ ask_relay(void *user, struct relay *relay, struct term_slice instance)
   term_writer_deinit(&message);
 }
 
-static bool
-has_recent_denial(const struct program *program)
+/* The wait for an answer is added, or distant nodes would hide a high rate. */
+static void
+count_miss(struct program *program, uint64_t waited_ms)
 {
-  return program->denied_ms >= program->notified_ms + LAG_MS &&
-         uv_now(program->server->config.loop) < program->denied_ms + UNASKED_MS;
+  const uint64_t now_ms = uv_now(program->server->config.loop);
+  const uint64_t ahead_ms = program->missing_until_ms + waited_ms;
+  const uint64_t until_ms = (ahead_ms > now_ms ? ahead_ms : now_ms) + MISS_MS;
+  const uint64_t latest_ms = now_ms + OFTEN_MS + UNASKED_MS;
+  program->missing_until_ms = until_ms < latest_ms ? until_ms : latest_ms;
 }
 
-bool
-question_is_needless(const struct errand *errand)
+static bool
+may_go_unasked(const struct program *program)
+{
+  const uint64_t now_ms = uv_now(program->server->config.loop);
+  return program->missing_until_ms > now_ms + OFTEN_MS &&
+         program->denied_ms >= program->notified_ms + LAG_MS &&
+         now_ms < program->denied_ms + UNASKED_MS;
+}
+
+static bool
+is_needless(const struct errand *errand)
 {
   const struct lane *const lane = errand->lane;
   struct server *const server = lane->server;
   const struct term_slice key = errand->request.key;
   if (errand->request.op != SOCKET_SEND || lane->trip.relay != NULL ||
-      errand->question.asked_ms != 0 || !has_recent_denial(lane->program)) {
+      errand->question.asked_ms != 0 || !may_go_unasked(lane->program)) {
     return false;
   }
   return !lost_keys_has(&server->lost_keys, errand->instance, key) ||
          (errand->is_surplus &&
           lost_keys_is_down(&server->lost_keys, errand->instance, key));
+}
+
+enum verdict
+question_plain_verdict(struct errand *errand)
+{
+  if (!is_needless(errand)) {
+    return question_verdict(errand);
+  }
+  count_miss(errand->lane->program, 0);
+  return VERDICT_NOT_FOUND;
 }
 
 /* A call is also denied if the child is down.  A node that has not answered may
@@ -102,7 +131,9 @@ remember_denial(const struct errand *errand)
   if (errand->request.op != SOCKET_SEND || errand->is_owned) {
     return;
   }
-  lane->program->denied_ms = errand->question.asked_ms;
+  const uint64_t asked_ms = errand->question.asked_ms;
+  lane->program->denied_ms = asked_ms;
+  count_miss(lane->program, uv_now(server->config.loop) - asked_ms);
   if (errand->question.unanswered > 0) {
     return;
   }

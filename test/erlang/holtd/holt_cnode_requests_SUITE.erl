@@ -36,6 +36,7 @@ in_a_cluster(Config) ->
         fun a_reply_follows_a_message_by_pid/2,
         fun unknown_keys_need_no_round_trips/2,
         fun a_message_can_announce_a_key/2,
+        fun a_few_unknown_keys_hide_no_other/2,
         fun a_reply_follows_a_cast/2,
         fun an_exit_follows_the_casts/2,
         fun a_start_gets_its_reply/2,
@@ -296,7 +297,8 @@ a_reply_follows_a_message_by_pid(#{nodes := [A | _]} = World, C) ->
     ?assertEqual({reply, Call, pong}, next(C)),
     ?assertMatch({ok, [2], _}, run(C, call, null, Told, log)).
 
-%% The daemon asks once a second, after a reply, and about each key that has lost its holder.
+%% After the first misses, the daemon asks once a second, after a reply, and about each key that
+%% has lost its holder.
 unknown_keys_need_no_round_trips(#{nodes := [A | _] = Nodes, daemon := Daemon} = World, C) ->
     take_down(World, A, resting),
     [Gone] = start_plain(World, A, gone, 1),
@@ -311,7 +313,7 @@ unknown_keys_need_no_round_trips(#{nodes := [A | _] = Nodes, daemon := Daemon} =
     holt_ct:await_equal([1], fun() -> log(A, resting) end),
 
     %% The daemon has yet to hear of the name when the call has started its process.
-    Miss(newcomer),
+    miss(C, 100),
     Start = [holt_ct_program:via(?R, newcomer), holt_ct_session, {newcomer, 0}, []],
     ok = call(A, sys, suspend, ['holt.sessions']),
     {ok, {ok, _}, _} = run(C, call, null, {rex, A}, {call, gen_server, start, Start, user}),
@@ -326,12 +328,26 @@ a_message_can_announce_a_key(#{nodes := [A | _]}, C) ->
     Start = [holt_ct_program:via(?R, announced), holt_ct_session, {announced, 0}, []],
     ok = call(A, sys, suspend, ['holt.sessions']),
     {ok, _} = call(A, gen_server, start, Start),
-    expect(not_found, "no process", run(C, cast, ?R, offline, 0)),
+    miss(C, 100),
     _ = call(A, erlang, send, [Self, announced]),
     {info, announced, _} = next(C),
     ?OK = run(C, cast, ?R, announced, 1),
     ok = call(A, sys, resume, ['holt.sessions']),
     holt_ct:await_equal([1], fun() -> log(A, announced) end).
+
+%% The program learns of the name by other means, before the daemon does.
+a_few_unknown_keys_hide_no_other(#{nodes := [A | _]}, C) ->
+    Start = [holt_ct_program:via(?R, unheard), holt_ct_session, {unheard, 0}, []],
+    ok = call(A, sys, suspend, ['holt.sessions']),
+    {ok, _} = call(A, gen_server, start, Start),
+    miss(C, 10),
+    ?OK = run(C, cast, ?R, unheard, 1),
+    ok = call(A, sys, resume, ['holt.sessions']),
+    holt_ct:await_equal([1], fun() -> log(A, unheard) end).
+
+miss(C, Count) ->
+    Miss = fun(N) -> expect(not_found, "no process", run(C, cast, ?R, {offline, N}, 0)) end,
+    lists:foreach(Miss, lists:seq(1, Count)).
 
 a_reply_follows_a_cast(#{nodes := [A | _]} = World, C) ->
     Pid = start(World, A, asker),
