@@ -639,6 +639,9 @@ backlogs_leave_room(#{nodes := [A | _] = Nodes} = World, C) ->
 a_frozen_node_leaves_room(#{nodes := [A, B]} = World, C) ->
     _ = start(World, A, awake),
     Keys = start_plain(World, B, frozen, 6),
+    %% Linux would let the frozen node's receive buffers grow, on some hosts to 32 MiB.
+    Peers = call(B, erlang, nodes, [connected]),
+    _ = [ok = call(B, net_kernel, setopts, [Peer, [{recbuf, ?MIB}]]) || Peer <- Peers],
     ok = holt_test:freeze(B),
     Counts = fill(C, Keys),
     ?assertMatch({ok, _, 32}, run(C, many_casts, ?R, awake, <<0:?MIB/unit:8>>, 32)),
