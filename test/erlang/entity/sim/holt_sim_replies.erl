@@ -5,13 +5,16 @@
 %% made the reply, and the value that its handler has returned.
 -module(holt_sim_replies).
 
--export([event/2, effect/2, accepted/3, refused/1, rests/1, deferred/1, replies/1]).
+-export([event/2, effect/2, accepted/3, refused/1, rests/1, deferred/1, replies/1, saved/2]).
 -export([sent/2, returned/2, is_handled/1, has_open_casts/1, may_give_up/3, finish/0]).
 
 -import(holt_sim, [fetch/2, update/3]).
 -import(holt_sim_entity, [entity_of/1]).
 
 -include("holt_sim.hrl").
+
+%% A row without a state keeps a reply for so long, since that may show a deleted state.
+-define(BLANK_REPLY_MS, 60000).
 
 %%--------------------------------------------------------------------
 %% In the entity
@@ -63,6 +66,14 @@ replies({store, #job{waiters = Waiters, checkers = Checkers}, _Releases}) ->
     [{From, Reply} || {From, Reply, _Role} <- Waiters ++ Checkers];
 replies(_Other) ->
     [].
+
+saved(#{receipts := Receipts, marks := Marks}, UnixMs) ->
+    Note = fun({_Deadline, Id}, _Receipt) ->
+        update({first_saved_ms, Id}, UnixMs, fun(First) -> min(First, UnixMs) end),
+        IsOld = UnixMs - get({first_saved_ms, Id}) >= ?BLANK_REPLY_MS,
+        IsOld andalso is_map_key(blank, Marks) andalso put({is_reply_old, Id}, true)
+    end,
+    maps:foreach(Note, Receipts).
 
 %% A call by pid gets the bare reply.
 term({ok, Term, _Copy}) -> Term;
@@ -213,11 +224,12 @@ ends_retries(Id, {store_error, Reason}) -> holt_sim_constraint:ends_retries(Id, 
 ends_retries(_Id, Why) -> not lists:member(Why, [fenced, nodedown, killed, stopped, deferred]).
 
 %% Without a fault, only a deferred call can end with an unknown outcome.  Only such a call can lose
-%% its reply, or one to an entity that has a small row or has been deleted since.
+%% its reply, or one to an entity that has a small row, has been deleted since, or has no state.
 failed(Id, {outcome_unknown, Cause} = Why) ->
     #{defers := Defers} = get({script, Id}),
     IsSmall = map_get(state_bytes_max, holt_sim:setting(config)) < ?LARGE_BYTES,
-    MayLose = Defers orelse IsSmall orelse fetch(last_clear, 0) > Id,
+    IsRemoved = fetch(last_clear, 0) > Id orelse fetch({is_reply_old, Id}, false),
+    MayLose = Defers orelse IsSmall orelse IsRemoved,
     ?ENSURE(Cause =/= reply_lost orelse MayLose, {reply_lost, Id}),
     ?ENSURE(Defers orelse not holt_sim:is_graceful(), {call_failed, Id, Why});
 failed(Id, Why) ->

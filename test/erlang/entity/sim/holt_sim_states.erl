@@ -141,6 +141,7 @@ effect({store, #job{number = Number, operation = {save, Data, Due}}, _}, Copy) -
     Bytes = holt_writer_row:bytes(Data),
     ?ENSURE(Bytes =< Max orelse map_size(Receipts) > 0, {row_too_large, Copy}),
     ?ENSURE(byte_size(holt_writer_row:to_binary(Data)) =< Bytes, {size_underrated, Copy}),
+    holt_sim_replies:saved(Row, unix_ms(Copy)),
     writes(Number, Row, Copy);
 effect({emit, {discarded, {alarm, {task, Name}}}}, Copy) ->
     Before = of_copy(Copy),
