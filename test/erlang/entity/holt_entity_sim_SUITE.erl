@@ -10,10 +10,14 @@ suite() ->
     [{timetrap, {minutes, 5 + runs() div 2000}}].
 
 all() ->
-    [no_seed_breaks_a_rule, a_seed_replays].
+    [no_seed_breaks_a_rule, rare_seeds_break_no_rule, a_seed_replays].
 
 no_seed_breaks_a_rule(_Config) ->
     ?assertEqual(ok, holt_sim:search(list_to_integer(os:getenv("SEED", "1")), runs())).
+
+%% A repeat that changes nothing meets a full queue; a repeat comes late to a row without a state.
+rare_seeds_break_no_rule(_Config) ->
+    ?assertMatch([{ok, _}, {ok, _}], lists:map(fun holt_sim:run/1, [1799253163, 1799255992])).
 
 a_seed_replays(_Config) ->
     true = os:unsetenv("HOLT_DEBUG"),
