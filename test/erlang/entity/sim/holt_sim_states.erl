@@ -17,6 +17,7 @@
 %% The casts that a lost node has left in a row are delivered after this time.
 -define(RESUME_MS, 3000).
 -define(KEPT_MS, 60000).
+-define(RECORDS_BYTES, 256).
 
 %% Returns the latest state of a copy, which may not be stored yet.
 of_copy(Copy) ->
@@ -137,9 +138,14 @@ effect({store, #job{number = Number, operation = {save, Data, Due}}, _}, Copy) -
     #{receipts := Receipts, outbox := Outbox} = Row = row(Data),
     IsResumed = Due =< unix_ms(Copy) + ?RESUME_MS,
     ?ENSURE(IsResumed orelse holt_stored_casts:is_empty(Outbox), {due_late, entity_of(Copy)}),
-    %% Tickets may take a row a little beyond its limit.
+    %% Tickets may take a row a little beyond its limit.  So may a write without a handler's result,
+    %% which counts a failure or keeps what is left of a ticket.
     Bytes = holt_writer_row:bytes(Data),
-    ?ENSURE(Bytes =< Max orelse map_size(Receipts) > 0, {row_too_large, Copy}),
+    HasResult =
+        lists:keymember(Number, 1, fetch({carried, Copy}, [])) orelse
+            fetch({gathered, Copy}, []) =/= [],
+    Room = Max + lists:sum([?RECORDS_BYTES || not HasResult]),
+    ?ENSURE(Bytes =< Room orelse map_size(Receipts) > 0, {row_too_large, Copy}),
     ?ENSURE(byte_size(holt_writer_row:to_binary(Data)) =< Bytes, {size_underrated, Copy}),
     holt_sim_replies:saved(Row, unix_ms(Copy)),
     writes(Number, Row, Copy);
