@@ -14,6 +14,7 @@ all() ->
         holt_ct:extended([
             ready_covers_every_instance_that_a_peer_runs,
             hanging_node_is_the_only_one_without_an_answer,
+            node_whose_application_has_failed_is_not_ready,
             singleton_stays_until_its_successor_can_start,
             singleton_neither_delays_nor_fails_the_boot,
             settings_and_signals,
@@ -22,6 +23,21 @@ all() ->
 
 end_per_testcase(_Case, _Config) ->
     holt_test:stop().
+
+%% The caller of the start goes on, as a boot script does, before the node begins to halt.
+node_whose_application_has_failed_is_not_ready(_Config) ->
+    #{nodes := [Node]} = holt_test:start_cluster(1),
+    ok = call(Node, fun() ->
+        Controller = whereis(application_controller),
+        Hold = fun(Event, _) -> _ = self() =:= Controller andalso timer:sleep(infinity), Event end,
+        ok = application:load({application, failing, [{mod, {no_such_module, []}}]}),
+        ok = logger:set_primary_config(level, notice),
+        ok = logger:add_primary_filter(hold, {Hold, none}),
+        {error, _} = application:start(failing, permanent),
+        ok
+    end),
+    ?assertEqual({error, [starting]}, readiness(Node, #{})),
+    ok = holt_test:kill(Node).
 
 ready_covers_every_instance_that_a_peer_runs(_Config) ->
     #{nodes := [Old, New]} = holt_test:start_cluster(2),
