@@ -6,7 +6,6 @@ defmodule Holt.LeaveCostTest do
   alias Lab.{Booting, Pod, Stopping}
   alias Lab.Stopping.{Brake, First}
 
-  @moduletag :extended
   @moduletag timeout: 180_000
 
   test "a supervisor keeps its lead while its children keep ending" do
