@@ -114,6 +114,8 @@ defmodule Holt.HordeSwitchTest do
 
     instance = Test.call(a, FromHorde.Instance, :get, [Hotel.Rooms])
     await(fn -> map_size(Test.call(a, FromHorde.Record, :all, [instance])) == 30 end)
+    # A child that Horde still lists at its crash counts as lost.
+    await(fn -> length(Test.call(a, FromHorde.Side, :children, [:horde, instance])) == 30 end)
     kill_horde(a)
     :ok = Test.call(a, :sys, :resume, [Hotel.Rooms.FromHorde.Stopper])
 
