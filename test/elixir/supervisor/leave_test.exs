@@ -185,6 +185,20 @@ defmodule Holt.LeaveTest do
     assert :shutdown_func in Lab.notes(book)
   end
 
+  # Holt.FromHorde gives the name of each instance to Horde.
+  @tag :extended
+  test "an instance without its name ends at its turn" do
+    %{nodes: [a, b], book: book} = cluster(2)
+    boot([a, b], Pod.tree())
+    Lab.ready([a, b], Pod.instances())
+    true = Test.call(a, Process, :unregister, [Lab.Names])
+
+    brake = stop_application(a, book)
+    refute Test.call(a, :holt_nif, :is_open, [Lab.Names])
+    finish(a, brake)
+    assert Lab.logs(book, "") == []
+  end
+
   test "a node that is killed while its members linger has no vote" do
     %{nodes: [a, b], book: book} = cluster(2)
     boot([a, b], Pod.tree())
