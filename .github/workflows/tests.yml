@@ -26,18 +26,20 @@ jobs:
       RUNS_ALL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
     steps:
       # Without git, the checkout would have no history. tools/require installs the rest.
-      - name: Install git, make and a C compiler
+      - name: Install git and make
         run: |
           apt-get update
-          apt-get install -y --no-install-recommends ca-certificates gcc git libc6-dev make procps
+          apt-get install -y --no-install-recommends ca-certificates git libc6-dev make procps
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The deploy tests build earlier releases from the history.
           fetch-depth: 0
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
+      - name: Install GCC 16
+        run: echo "$(tools/toolchain gcc)/bin" >>"$GITHUB_PATH"
       - name: Run the checks for every change
         if: env.RUNS_ALL == 'false'
         timeout-minutes: 45
@@ -46,13 +48,13 @@ jobs:
         if: env.RUNS_ALL == 'true'
         run: |
           tools/require check
-          apt-get install -y --no-install-recommends clang curl
+          apt-get install -y --no-install-recommends clang-22 curl
           make test-all
       # An artifact cannot have a colon in a file's name, as the logs of single cases do.
       - name: Pack the logs
         if: failure()
         run: tar -czf logs.tar.gz _build/test/logs
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: logs

@@ -23,15 +23,15 @@ defmodule Auction.MixProject do
   defp deps do
     [
       {:holt, path: "../.."},
-      {:bandit, "~> 1.5"},
-      {:ecto_sql, "~> 3.13"},
+      {:bandit, "~> 1.16"},
+      {:ecto_sql, "~> 3.15"},
       {:jason, "~> 1.4"},
       {:lazy_html, "~> 0.1", only: :test},
       {:phoenix, "~> 1.8"},
-      {:phoenix_live_dashboard, "~> 0.8"},
+      {:phoenix_live_dashboard, "~> 0.9"},
       {:phoenix_live_view, "~> 1.2"},
-      {:postgrex, "~> 0.22"},
-      {:telemetry_metrics, "~> 1.0"}
+      {:postgrex, "~> 0.23"},
+      {:telemetry_metrics, "~> 1.2"}
     ]
   end
 end

@@ -36,7 +36,7 @@ advice() ->
     holt_syntax:hint(
         "the SQLite store needs a driver; add {sqlite3, \"~> 1.1\"} to the deps in rebar.config, "
         "and sqlite3 to your applications",
-        "the SQLite store needs a driver; add {:exqlite, \"~> 0.39\"} to the deps in mix.exs"
+        "the SQLite store needs a driver; add {:exqlite, \"~> 0.44\"} to the deps in mix.exs"
     ).
 
 %% @doc Opens a file by its absolute path.  With `write', a missing file is created.
