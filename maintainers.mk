@@ -66,7 +66,7 @@ COUNT_BLOCKS  := -fsanitize-coverage=trace-pc
 $(NATIVE)/timed/test/c/timed/timed.o $(NATIVE)/timed/test/c/timed/work.o: COUNT_BLOCKS :=
 
 # Whatever CC is.
-FUZZ_CC ?= clang
+FUZZ_CC ?= clang-22
 $(NATIVE)/fuzz/% $(NATIVE)/cover/%: override CC := $(FUZZ_CC)
 
 #-----------------------------------------------------------------------------
@@ -387,16 +387,16 @@ lint:
 	@tools/require check
 	@JOBS=$(JOBS) tools/lint $(FILES)
 
-# tools/lint decides which files these run on.
+# tools/lint decides which files these run on. The analyzer does not know C23's form of va_start.
 clang-tidy/%: FORCE
-	$(Q)clang-tidy --quiet $* -- -x c -std=c11 -Iinclude -DHOLT_VERIFY -fno-caret-diagnostics \
-	  $(call FOLDER_FLAGS,$*)
+	$(Q)clang-tidy-22 --quiet $* -- -x c -std=c23 -Iinclude -DHOLT_VERIFY -fno-caret-diagnostics \
+	  '-D__builtin_c23_va_start=__builtin_va_start' $(call FOLDER_FLAGS,$*)
 
 CHECKED_SRC := $(CORE_SRC) $(NIF_SRC) $(LIB_SRC) $(UNIT_SRC) $(SIM_SRC) \
   $(TEST_NIF_SRC) $(RACES_SRC) $(TIMED_SRC) $(WATCH_SRC) $(BENCH_SRC) $(FUZZ_CORE_SRC) \
   $(if $(NODE_MISSING),,$(NODE_SRC) $(CLIENT_SRC) $(TEST_NODE_SRC) $(FUZZ_NODE_SRC) \
     $(LIBCLIENT_SRC) $(PROGRAM_SRC))
-CLANG := $(shell command -v clang 2>/dev/null)
+CLANG := $(shell command -v clang-22 2>/dev/null)
 
 # Many of gcc's warnings come from its optimiser, so its check is the build that the tests use.
 .PHONY: check-c check-clang
@@ -404,7 +404,7 @@ check-c: $(call objects,verify,$(CHECKED_SRC))
 	@:
 
 check-clang: $(if $(CLANG),$(call objects,clang,$(CHECKED_SRC)))
-	@$(if $(CLANG),:,echo "no clang: not checked with it")
+	@$(if $(CLANG),:,echo "no clang-22: not checked with it")
 
 $(call objects,clang,$(USES_OTP) $(TEST_USES_OTP)): $(NATIVE)/clang/erts.id
 

@@ -23,7 +23,6 @@
 #define HOLT_BENCH_TOOL_H
 
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -33,7 +32,7 @@
 
 #include <holt/error.h>
 
-_Noreturn static inline void
+[[noreturn]] static inline void
 bench_give_up(const char *what, int rv)
 {
   fflush(stdout);

@@ -10,7 +10,6 @@
  *     bench_program call SOCKET COUNT KEYS   times calls to them
  *     bench_program unknown SOCKET COUNT KEYS   times COUNT casts to the keys
  *                                        above KEYS, which nobody has */
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -11,7 +11,6 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -73,6 +72,7 @@ static int
 watch(int fd)
 {
   ensure(fd >= 0 && fd < FD_SETSIZE, "bench_relay: socket");
+  /* NOLINTNEXTLINE(clang-analyzer-security.ArrayBound): checked above. */
   FD_SET(fd, &watched);
   if (fd >= fd_limit) {
     fd_limit = fd + 1;

@@ -7,7 +7,6 @@
 #ifndef HOLT_CLIENT_ANSWER_H
 #define HOLT_CLIENT_ANSWER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <jansson.h>
@@ -54,7 +53,7 @@ struct holt_etf_reader answer_field(const struct client *client,
 void answer_text(const struct client *client, struct holt_etf_reader *reader,
                  struct text *text);
 
-__attribute__((noreturn)) void answer_unexpected(const struct client *client);
+[[noreturn]] void answer_unexpected(const struct client *client);
 
 /*--------------------------------------------------------------------
  * Telling */

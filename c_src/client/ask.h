@@ -10,7 +10,6 @@
 #ifndef HOLT_CLIENT_ASK_H
 #define HOLT_CLIENT_ASK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <ei.h>

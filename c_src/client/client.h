@@ -13,7 +13,6 @@
 #ifndef HOLT_CLIENT_CLIENT_H
 #define HOLT_CLIENT_CLIENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <holt/etf.h>
@@ -53,7 +52,7 @@ struct client {
   struct ask ask;
 };
 
-__attribute__((format(printf, 2, 3), noreturn)) void client_fail(
+[[noreturn]] __attribute__((format(printf, 2, 3))) void client_fail(
   int status, const char *format, ...);
 
 /* A line on standard error, behind what has been told. */

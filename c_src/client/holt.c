@@ -2,7 +2,6 @@
 /* holt: asks a daemon what it holds.  docs/reference/holtd.md. */
 #include <ctype.h>
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

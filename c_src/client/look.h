@@ -14,7 +14,6 @@
 #ifndef HOLT_CLIENT_LOOK_H
 #define HOLT_CLIENT_LOOK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -16,7 +16,6 @@
 #ifndef HOLT_CLIENT_SCREEN_H
 #define HOLT_CLIENT_SCREEN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

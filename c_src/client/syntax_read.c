@@ -95,7 +95,7 @@ read_map(struct parser *parser)
 static void
 read_term(struct parser *parser)
 {
-  _Static_assert(HOLT_KEY_DEPTH_MAX == 64, "as in the message");
+  static_assert(HOLT_KEY_DEPTH_MAX == 64, "as in the message");
   if (parser->depth > HOLT_KEY_DEPTH_MAX) {
     fail(parser, "a key can be nested at most 64 deep");
   }

@@ -13,7 +13,6 @@
 #ifndef HOLT_CLIENT_TABLE_H
 #define HOLT_CLIENT_TABLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "syntax.h"

@@ -3,7 +3,6 @@
 #ifndef HOLT_CLIENT_TRANSPORT_H
 #define HOLT_CLIENT_TRANSPORT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

@@ -2,7 +2,6 @@
 #include "width.h"
 
 #include <locale.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 #include <wchar.h>

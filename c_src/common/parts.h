@@ -7,7 +7,6 @@
 #ifndef HOLT_PARTS_H
 #define HOLT_PARTS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define PARTS_COUNT 4u

@@ -3,8 +3,6 @@
 #ifndef HOLT_COMMON_SECRET_H
 #define HOLT_COMMON_SECRET_H
 
-#include <stdbool.h>
-
 #define SECRET_BYTES_MAX 255u
 #define SECRET_COOKIE_VARIABLE "RELEASE_COOKIE"
 

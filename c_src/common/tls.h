@@ -7,8 +7,6 @@
 #ifndef HOLT_COMMON_TLS_H
 #define HOLT_COMMON_TLS_H
 
-#include <stdbool.h>
-
 #include <openssl/ssl.h>
 
 #define TLS_ERROR_BYTES 512u

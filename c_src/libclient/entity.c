@@ -8,8 +8,8 @@
 
 #include "request.h"
 
-_Static_assert(HOLT_RETRY == SOCKET_RETRY && HOLT_CONFIRM == SOCKET_CONFIRM,
-               "the flags are sent as they are");
+static_assert(HOLT_RETRY == SOCKET_RETRY && HOLT_CONFIRM == SOCKET_CONFIRM,
+              "the flags are sent as they are");
 
 /* The relay gives up this much earlier, so that its last failure arrives. */
 #define MARGIN_MS_MAX 50

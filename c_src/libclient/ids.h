@@ -6,7 +6,6 @@
 #ifndef HOLT_LIBCLIENT_IDS_H
 #define HOLT_LIBCLIENT_IDS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

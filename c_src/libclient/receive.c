@@ -68,9 +68,9 @@ read_instance(struct holt_etf_reader *reader, holt_client_message *message)
   return true;
 }
 
-_Static_assert((int)HOLT_HOLDER == SOCKET_HOLDER &&
-                 (int)HOLT_DEMOTED == SOCKET_DEMOTED,
-               "the events of watchers have the numbers of their messages");
+static_assert((int)HOLT_HOLDER == SOCKET_HOLDER &&
+                (int)HOLT_DEMOTED == SOCKET_DEMOTED,
+              "the events of watchers have the numbers of their messages");
 
 /* Reads a pid, or the atom that stands for none. */
 static bool

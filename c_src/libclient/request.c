@@ -12,11 +12,11 @@
 
 #define RETRY_MS_MAX 16
 
-_Static_assert(-HOLT_CLIENT_NO_MEMORY == SOCKET_NO_MEMORY &&
-                 -HOLT_CLIENT_NO_QUORUM == SOCKET_NO_QUORUM &&
-                 -HOLT_CLIENT_TIMEOUT == SOCKET_TIMEOUT &&
-                 -HOLT_CLIENT_OUTCOME_UNKNOWN == SOCKET_OUTCOME_UNKNOWN,
-               "a status is a negated error code");
+static_assert(-HOLT_CLIENT_NO_MEMORY == SOCKET_NO_MEMORY &&
+                -HOLT_CLIENT_NO_QUORUM == SOCKET_NO_QUORUM &&
+                -HOLT_CLIENT_TIMEOUT == SOCKET_TIMEOUT &&
+                -HOLT_CLIENT_OUTCOME_UNKNOWN == SOCKET_OUTCOME_UNKNOWN,
+              "a status is a negated error code");
 
 /*--------------------------------------------------------------------
  * Building */

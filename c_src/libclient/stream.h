@@ -3,8 +3,6 @@
 #ifndef HOLT_LIBCLIENT_STREAM_H
 #define HOLT_LIBCLIENT_STREAM_H
 
-#include <stdbool.h>
-
 #include <holt/client.h>
 #include <holt/etf.h>
 

@@ -60,7 +60,7 @@ struct known_atom {
   uint8_t name[BUILD_ATOM_BYTES_MAX];
 };
 
-static _Thread_local struct known_atom known_atoms[BUILD_ATOMS];
+static thread_local struct known_atom known_atoms[BUILD_ATOMS];
 
 /* Of this name, in UTF-8; or in Latin-1, as OTP 25 writes it, if that is the
  * same.  A long name, or none at all, the BEAM knows. */

@@ -17,7 +17,6 @@
 #ifndef HOLT_NIF_BUILD_H
 #define HOLT_NIF_BUILD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

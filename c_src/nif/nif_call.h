@@ -15,7 +15,6 @@
 #ifndef HOLT_NIF_CALL_H
 #define HOLT_NIF_CALL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -17,7 +17,6 @@
 #define HOLT_NIF_CHANGES_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 
 #include <erl_nif.h>
 

@@ -39,7 +39,7 @@ struct nif_guard {
 
 /* The record that this thread used last, good as long as the guard of that id
  * is there.  Its address names the thread. */
-static _Thread_local struct {
+static thread_local struct {
   uint64_t guard;
   struct nif_reader *reader;
 } mine;

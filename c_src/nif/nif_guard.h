@@ -27,8 +27,6 @@
 #ifndef HOLT_NIF_GUARD_H
 #define HOLT_NIF_GUARD_H
 
-#include <stdbool.h>
-
 struct nif_guard;
 struct nif_reader;
 

@@ -59,7 +59,7 @@ struct bucket {
   _Atomic(uint32_t) places[SLOTS];
 };
 
-_Static_assert(sizeof(struct bucket) == BUCKET_BYTES, "two lines");
+static_assert(sizeof(struct bucket) == BUCKET_BYTES, "two lines");
 
 #define CHAIN_SHIFT 4u
 #define USED_MASK 0xfu

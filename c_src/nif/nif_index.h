@@ -40,7 +40,6 @@
 #ifndef HOLT_NIF_INDEX_H
 #define HOLT_NIF_INDEX_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

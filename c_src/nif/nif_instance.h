@@ -39,7 +39,6 @@
 #define HOLT_NIF_INSTANCE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <erl_nif.h>

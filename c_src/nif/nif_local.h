@@ -3,7 +3,6 @@
 #ifndef HOLT_NIF_LOCAL_H
 #define HOLT_NIF_LOCAL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <erl_nif.h>

@@ -24,7 +24,6 @@
 #ifndef HOLT_NIF_LOG_H
 #define HOLT_NIF_LOG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -21,7 +21,6 @@
 #ifndef HOLT_NIF_OWNERS_H
 #define HOLT_NIF_OWNERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <erl_nif.h>

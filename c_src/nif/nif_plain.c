@@ -26,7 +26,7 @@ struct known_atom {
   uint8_t bytes[39]; /* Copied whole, which is cheaper than to look. */
 };
 
-static _Thread_local struct known_atom known_atoms[PLAIN_ATOMS];
+static thread_local struct known_atom known_atoms[PLAIN_ATOMS];
 
 struct plain {
   ErlNifEnv *env;

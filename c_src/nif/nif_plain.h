@@ -17,8 +17,6 @@
 #ifndef HOLT_NIF_PLAIN_H
 #define HOLT_NIF_PLAIN_H
 
-#include <stdbool.h>
-
 #include <erl_nif.h>
 #include <holt/key.h>
 

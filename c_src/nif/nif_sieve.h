@@ -4,7 +4,6 @@
 #ifndef HOLT_NIF_SIEVE_H
 #define HOLT_NIF_SIEVE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -18,7 +18,7 @@
 #define ETF_SMALL_ATOM_UTF8 119u
 
 /* A local pid is one word that stays good for ever. */
-_Static_assert(sizeof(ERL_NIF_TERM) <= sizeof(uint64_t), "a host word");
+static_assert(sizeof(ERL_NIF_TERM) <= sizeof(uint64_t), "a host word");
 
 void *
 nif_resize(void *user, void *ptr, size_t old_size, size_t new_size)

@@ -10,7 +10,6 @@
 #ifndef HOLT_NIF_TERM_H
 #define HOLT_NIF_TERM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -27,8 +27,8 @@
 #define COMMANDS_NAME "holtd"
 #define COMMANDS_PROCESS 1u
 #define INSTANCES_PROCESS 2u /* The first one's; the others follow. */
-_Static_assert(INSTANCES_PROCESS + OPTIONS_HELD_MAX <= CALLS_FIRST_PROCESS,
-               "the processes of instances and of calls differ");
+static_assert(INSTANCES_PROCESS + OPTIONS_HELD_MAX <= CALLS_FIRST_PROCESS,
+              "the processes of instances and of calls differ");
 
 struct node {
   uv_loop_t *loop;

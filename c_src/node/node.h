@@ -21,8 +21,6 @@
 #ifndef HOLT_NODE_NODE_H
 #define HOLT_NODE_NODE_H
 
-#include <stdbool.h>
-
 #include <uv.h>
 
 #include "config/options.h"

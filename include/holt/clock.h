@@ -44,7 +44,6 @@
 #ifndef HOLT_CLOCK_H
 #define HOLT_CLOCK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -24,7 +24,6 @@
 #ifndef HOLT_DETECTOR_H
 #define HOLT_DETECTOR_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <holt/error.h>

@@ -36,7 +36,6 @@
 #ifndef HOLT_ETF_H
 #define HOLT_ETF_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

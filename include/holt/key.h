@@ -49,7 +49,6 @@
 #ifndef HOLT_KEY_H
 #define HOLT_KEY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
 #ifndef HOLT_MEMBER_H
 #define HOLT_MEMBER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #ifdef __cplusplus

@@ -21,7 +21,6 @@
 #ifndef HOLT_MIRROR_H
 #define HOLT_MIRROR_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -41,7 +41,6 @@
 #ifndef HOLT_RING_H
 #define HOLT_RING_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

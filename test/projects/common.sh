@@ -29,6 +29,8 @@ unset REBAR_BASE_DIR REBAR_PROFILE MIX_ENV MIX_TARGET MIX_BUILD_PATH MIX_BUILD_R
 unset XDG_CONFIG_HOME XDG_CACHE_HOME MIX_XDG HEX_HOME MIX_HOME ERL_FLAGS ERL_AFLAGS ERL_ZFLAGS
 # Other stages run at the same time, so idle schedulers must not spin.
 export ERL_FLAGS='+sbwt none +sbwtdcpu none +sbwtdio none'
+# musl-gcc runs this compiler.
+export REALGCC=gcc
 # Elixir warns about other encodings.
 export LC_ALL=C.UTF-8
 mkdir -p "$HOME" "$holt"

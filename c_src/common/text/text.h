@@ -3,7 +3,6 @@
 #ifndef HOLT_TEXT_TEXT_H
 #define HOLT_TEXT_TEXT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

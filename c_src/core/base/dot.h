@@ -4,7 +4,6 @@
 #ifndef HOLT_CORE_DOT_H
 #define HOLT_CORE_DOT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/hash.h"

@@ -44,7 +44,6 @@
 #ifndef HOLT_CORE_INDEX_H
 #define HOLT_CORE_INDEX_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

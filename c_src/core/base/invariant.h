@@ -17,7 +17,7 @@
 #include <stdlib.h>
 
 /* The arguments are for the debugger that opens the core dump. */
-_Noreturn static inline void
+[[noreturn]] static inline void
 holt__invariant_broken(const char *what, const char *file, int line)
 {
   (void)what;

@@ -7,7 +7,6 @@
  */
 #include <holt/key.h>
 
-#include <stdbool.h>
 #include <string.h>
 
 #include <holt/etf.h>

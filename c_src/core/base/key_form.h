@@ -7,7 +7,6 @@
 #ifndef HOLT_CORE_KEY_FORM_H
 #define HOLT_CORE_KEY_FORM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/slab.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "base/invariant.h"
@@ -46,8 +45,7 @@ static const uint16_t coarse_sizes[] = { 312,  376,  456,  552,  664,
 #define SLAB_COARSE_CLASSES (sizeof coarse_sizes / sizeof coarse_sizes[0])
 #define SLAB_LARGE (SLAB_FINE_CLASSES + SLAB_COARSE_CLASSES)
 
-_Static_assert(SLAB_LARGE == HOLT_SLAB_CLASSES - 1,
-               "one class is for the rest");
+static_assert(SLAB_LARGE == HOLT_SLAB_CLASSES - 1, "one class is for the rest");
 
 void
 holt_slab_init(struct holt_slab *slab, struct holt_mem *mem)

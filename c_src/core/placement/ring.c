@@ -157,8 +157,8 @@ struct heap {
 };
 
 #define ITEM_BYTES_MAX sizeof(struct holt_ring_member)
-_Static_assert(sizeof(struct holt_ring_claim) <= ITEM_BYTES_MAX,
-               "heap_swap() has no room for a claim");
+static_assert(sizeof(struct holt_ring_claim) <= ITEM_BYTES_MAX,
+              "heap_swap() has no room for a claim");
 
 static inline uint8_t *
 heap_at(const struct heap *heap, uint32_t at)

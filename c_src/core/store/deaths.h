@@ -19,7 +19,6 @@
 #ifndef HOLT_CORE_DEATHS_H
 #define HOLT_CORE_DEATHS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

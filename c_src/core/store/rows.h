@@ -47,7 +47,6 @@
 #ifndef HOLT_CORE_ROWS_H
 #define HOLT_CORE_ROWS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -84,13 +84,13 @@ struct holt_cell {
 };
 
 /* The key follows the links in both, which holt__key_links() relies on. */
-_Static_assert(offsetof(struct holt_row, key) ==
-                 offsetof(struct holt_row, link) + 3 * sizeof(uint32_t),
-               "the key of a row follows its links");
-_Static_assert(offsetof(struct holt_entry, key) ==
-                 offsetof(struct holt_entry, link) + 3 * sizeof(uint32_t),
-               "the key of an entry follows its links");
-_Static_assert(offsetof(struct holt_row, key) == 72, "rows are kept small");
+static_assert(offsetof(struct holt_row, key) ==
+                offsetof(struct holt_row, link) + 3 * sizeof(uint32_t),
+              "the key of a row follows its links");
+static_assert(offsetof(struct holt_entry, key) ==
+                offsetof(struct holt_entry, link) + 3 * sizeof(uint32_t),
+              "the key of an entry follows its links");
+static_assert(offsetof(struct holt_row, key) == 72, "rows are kept small");
 
 /* Where keys are duplicate, the block of a row begins with its link in the
  * index of members.  It takes as much as keeps the row aligned. */

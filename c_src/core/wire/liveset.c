@@ -15,10 +15,10 @@
 /* Before a block: count and parameters. */
 #define LIVESET_BLOCK_HEADER 2u
 
-_Static_assert(HOLT_LIVESET_RUNS <= 256, "the count of a block is one byte");
-_Static_assert(HOLT_LIVESET_PARAMETERS <= 16, "a parameter is four bits");
-_Static_assert(HOLT_LIVESET_SEQ_MAX >> LIVESET_LENGTH_BITS == 0,
-               "every length fits in a code");
+static_assert(HOLT_LIVESET_RUNS <= 256, "the count of a block is one byte");
+static_assert(HOLT_LIVESET_PARAMETERS <= 16, "a parameter is four bits");
+static_assert(HOLT_LIVESET_SEQ_MAX >> LIVESET_LENGTH_BITS == 0,
+              "every length fits in a code");
 
 /*--------------------------------------------------------------------
  * Writing */
@@ -177,9 +177,9 @@ static bool
 writer_has_room(const struct holt_liveset_writer *writer)
 {
   const size_t slack = 4 * LIVESET_CODE_BITS / 8 + 1;
-  _Static_assert(1 + 2 * LIVESET_BLOCK_HEADER + 4 * LIVESET_CODE_BITS / 8 + 1 <=
-                   HOLT_LIVESET_BYTES_MIN,
-                 "an empty set has room for one seq");
+  static_assert(1 + 2 * LIVESET_BLOCK_HEADER + 4 * LIVESET_CODE_BITS / 8 + 1 <=
+                  HOLT_LIVESET_BYTES_MIN,
+                "an empty set has room for one seq");
 
   const size_t header = 1 + 2 * LIVESET_BLOCK_HEADER;
   return writer->out->size - writer->start + header + writer_bytes(writer) +

@@ -220,8 +220,10 @@ holt_chunk_item_read(struct holt_reader *reader, struct holt_chunk_item *item)
   const unsigned tag = first >> TAG_SHIFT;
   require(reader, tag <= HOLT_CHUNK_ENTRY &&
                     (tag == HOLT_CHUNK_ENTRY) == ((first & TYPE_BITS) != 0));
+  /* NOLINTBEGIN(*.EnumCastOutOfRange): a bad tag has failed the reader. */
   *item =
     (struct holt_chunk_item){ .tag = (enum holt_chunk_tag)tag, .count = 1 };
+  /* NOLINTEND(*.EnumCastOutOfRange) */
   if (tag <= HOLT_CHUNK_HEAD) {
     item->last = holt_dot_read(reader);
     return;

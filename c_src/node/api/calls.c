@@ -435,7 +435,7 @@ calls_start(struct calls *calls, const struct calls_request *request,
     call++;
   }
   if (call == calls->slots + CALLS_MAX) {
-    _Static_assert(CALLS_MAX == 64, "as in the message");
+    static_assert(CALLS_MAX == 64, "as in the message");
     commands_put_error(answer, "busy", "64 calls are under way; try again");
     return false;
   }

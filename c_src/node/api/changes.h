@@ -38,7 +38,6 @@
 #ifndef HOLT_NODE_CHANGES_H
 #define HOLT_NODE_CHANGES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -55,7 +55,6 @@
 #ifndef HOLT_NODE_COMMANDS_H
 #define HOLT_NODE_COMMANDS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -23,7 +23,6 @@
 #ifndef HOLT_NODE_LOOKUP_H
 #define HOLT_NODE_LOOKUP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

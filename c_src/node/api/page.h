@@ -20,8 +20,6 @@
 #ifndef HOLT_NODE_PAGE_H
 #define HOLT_NODE_PAGE_H
 
-#include <stdbool.h>
-
 #include "base/term.h"
 #include "base/turn.h"
 #include "instance/instance.h"

@@ -25,7 +25,6 @@
 #ifndef HOLT_NODE_WATCH_H
 #define HOLT_NODE_WATCH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,7 +4,6 @@
 #define HOLT_NODE_ADDRESS_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <string.h>
 
 #include <uv.h>

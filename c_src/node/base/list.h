@@ -15,7 +15,6 @@
 #ifndef HOLT_NODE_LIST_H
 #define HOLT_NODE_LIST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct list {

@@ -23,7 +23,6 @@
 #ifndef HOLT_NODE_LOG_H
 #define HOLT_NODE_LOG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Longer lines are cut. */

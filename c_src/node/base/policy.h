@@ -5,7 +5,6 @@
 #ifndef HOLT_NODE_POLICY_H
 #define HOLT_NODE_POLICY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* All names, as text for people. */

@@ -25,7 +25,6 @@
 #ifndef HOLT_NODE_TURN_H
 #define HOLT_NODE_TURN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <uv.h>

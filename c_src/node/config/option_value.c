@@ -28,10 +28,10 @@
 #define WANTED(unit, max) "expected " unit " from 1 to " max
 #define MS_WANTED WANTED("milliseconds", "4294967295")
 #define BYTES_WANTED(max) WANTED("bytes", max)
-_Static_assert(NUMBER_MAX == 4294967295 && HOLT_MESSAGE_BYTES_LIMIT == 262144 &&
-                 HOLT_KEY_BYTES_LIMIT == 65535 &&
-                 HOLT_VALUE_BYTES_LIMIT == 16777216,
-               "as they are written below");
+static_assert(NUMBER_MAX == 4294967295 && HOLT_MESSAGE_BYTES_LIMIT == 262144 &&
+                HOLT_KEY_BYTES_LIMIT == 65535 &&
+                HOLT_VALUE_BYTES_LIMIT == 16777216,
+              "as they are written below");
 
 #define TUNING(field, size, max, wanted)                                       \
   {                                                                            \

@@ -7,8 +7,6 @@
 #ifndef HOLT_NODE_OPTION_VALUE_H
 #define HOLT_NODE_OPTION_VALUE_H
 
-#include <stdbool.h>
-
 #include "config/options.h"
 
 enum option_id {

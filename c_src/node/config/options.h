@@ -26,7 +26,6 @@
 #ifndef HOLT_NODE_OPTIONS_H
 #define HOLT_NODE_OPTIONS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

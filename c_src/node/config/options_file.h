@@ -3,8 +3,6 @@
 #ifndef HOLT_NODE_OPTIONS_FILE_H
 #define HOLT_NODE_OPTIONS_FILE_H
 
-#include <stdbool.h>
-
 #include "config/options.h"
 
 /* False: it has been said on standard error what is wrong, and where. */

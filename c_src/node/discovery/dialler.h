@@ -19,8 +19,6 @@
 #ifndef HOLT_NODE_DIALLER_H
 #define HOLT_NODE_DIALLER_H
 
-#include <stdbool.h>
-
 #include <uv.h>
 
 #include "dist/dist.h"

@@ -4,7 +4,6 @@
 #ifndef HOLT_NODE_GOSSIP_PACKET_H
 #define HOLT_NODE_GOSSIP_PACKET_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,8 +8,6 @@
 #ifndef HOLT_NODE_GOSSIP_SOCKET_H
 #define HOLT_NODE_GOSSIP_SOCKET_H
 
-#include <stdbool.h>
-
 #include <uv.h>
 
 #include "base/address.h"

@@ -82,8 +82,8 @@ on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
     connection->rest != NULL ||
     (turn_is_over(connection->host->turn) && !connection->passed_over);
   connection->passed_over = waits;
-  _Static_assert((size_t)CONNECTION_READ_BYTES >= 2 * TLS_STREAM_BYTES,
-                 "the plaintext must fit");
+  static_assert((size_t)CONNECTION_READ_BYTES >= 2 * TLS_STREAM_BYTES,
+                "the plaintext must fit");
   const unsigned size =
     connection->tls.ssl != NULL ? TLS_STREAM_BYTES : CONNECTION_READ_BYTES;
   *buf = waits ? uv_buf_init(NULL, 0)

@@ -27,7 +27,6 @@
 #ifndef HOLT_NODE_CONNECTION_H
 #define HOLT_NODE_CONNECTION_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

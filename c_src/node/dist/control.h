@@ -21,7 +21,6 @@
 #ifndef HOLT_NODE_CONTROL_H
 #define HOLT_NODE_CONTROL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/term.h"

@@ -49,7 +49,6 @@
 #ifndef HOLT_NODE_DIST_H
 #define HOLT_NODE_DIST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -37,7 +37,6 @@
 #ifndef HOLT_NODE_HANDSHAKE_H
 #define HOLT_NODE_HANDSHAKE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

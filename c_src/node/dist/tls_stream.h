@@ -3,7 +3,6 @@
 #ifndef HOLT_NODE_TLS_STREAM_H
 #define HOLT_NODE_TLS_STREAM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -13,7 +13,6 @@
 #ifndef HOLT_NODE_CHILD_H
 #define HOLT_NODE_CHILD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <holt/children.h>

@@ -11,7 +11,6 @@
 #ifndef HOLT_NODE_INBOX_H
 #define HOLT_NODE_INBOX_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include <holt/replica.h>

@@ -28,7 +28,6 @@
 #ifndef HOLT_NODE_INSTANCE_H
 #define HOLT_NODE_INSTANCE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <uv.h>

@@ -18,7 +18,6 @@
 #ifndef HOLT_NODE_ROLL_H
 #define HOLT_NODE_ROLL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
 #ifndef HOLT_NODE_SNAPSHOT_FORMAT_H
 #define HOLT_NODE_SNAPSHOT_FORMAT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "controls.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 /* f, t: pids; n: a name; r: a reference; i: a number; x: a reason; -: nothing

@@ -18,7 +18,6 @@
 #ifndef HOLT_FUZZ_H
 #define HOLT_FUZZ_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -42,7 +41,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size);
  * What it uses */
 
 /* Says what is wrong, and aborts. */
-_Noreturn void fuzz_fail(const char *what, const char *file, int line);
+[[noreturn]] void fuzz_fail(const char *what, const char *file, int line);
 
 #define FUZZ_CHECK(condition)                                                  \
   ((condition) ? (void)0 : fuzz_fail(#condition, __FILE__, __LINE__))

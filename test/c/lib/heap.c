@@ -11,7 +11,7 @@
 
 /* Before each block.  The alignment makes what follows fit for any type. */
 struct heap_block {
-  _Alignas(max_align_t) struct heap_block *next;
+  alignas(max_align_t) struct heap_block *next;
   struct heap_block *previous;
   size_t size;
   uint64_t alive;

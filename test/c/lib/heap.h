@@ -18,7 +18,6 @@
 #ifndef HOLT_TEST_HEAP_H
 #define HOLT_TEST_HEAP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
 #ifndef HOLT_TEST_PRNG_H
 #define HOLT_TEST_PRNG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

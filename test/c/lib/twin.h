@@ -32,7 +32,6 @@
 #ifndef HOLT_TEST_TWIN_H
 #define HOLT_TEST_TWIN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -40,7 +40,7 @@ struct resource {
   atomic_long strong; /* References of the NIF. */
   atomic_long weak;   /* Of the memory: one for all those, one per watch. */
   struct enif_resource_type_t *type;
-  _Alignas(16) unsigned char object[];
+  alignas(16) unsigned char object[];
 };
 
 struct fake_vm {
@@ -61,7 +61,7 @@ struct fake_library {
 
 struct block {
   struct block *next;
-  _Alignas(16) unsigned char bytes[];
+  alignas(16) unsigned char bytes[];
 };
 
 struct enif_environment_t {
@@ -74,10 +74,10 @@ struct enif_environment_t {
   ERL_NIF_TERM next_argv[8];
 };
 
-static _Thread_local int thread_type = ERL_NIF_THR_UNDEFINED;
+static thread_local int thread_type = ERL_NIF_THR_UNDEFINED;
 static atomic_long blocks;
 
-_Noreturn void
+[[noreturn]] void
 fake_die(const char *what)
 {
   fprintf(stderr, "fake VM: %s\n", what);
@@ -136,12 +136,12 @@ enif_free(void *ptr)
  * those who wait get in between, on a machine with few cores, too; who is dead
  * steps back for long, and its clock stands, so that it does not give up. */
 
-static _Thread_local ErlNifTime dead_since_ns; /* 0: it is not. */
+static thread_local ErlNifTime dead_since_ns; /* 0: it is not. */
 
 static void
 step_back(void)
 {
-  static _Thread_local unsigned unlocks;
+  static thread_local unsigned unlocks;
   unlocks++;
   const unsigned turns = dead_since_ns != 0 ? 50 : unlocks % 4 == 0;
   for (unsigned i = 0; i < turns; i++) {

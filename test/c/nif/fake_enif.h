@@ -35,7 +35,6 @@
 #ifndef HOLT_TEST_FAKE_ENIF_H
 #define HOLT_TEST_FAKE_ENIF_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -91,7 +90,7 @@ ERL_NIF_TERM fake_call(ErlNifEnv *env, const char *name, int argc,
 long fake_blocks(void);
 
 /* For the parts of the stand-in. */
-_Noreturn void fake_die(const char *what);
+[[noreturn]] void fake_die(const char *what);
 void *fake_memory(ErlNifEnv *env, size_t size);
 ERL_NIF_TERM fake_atom(const char *name, size_t size);
 struct fake_name {

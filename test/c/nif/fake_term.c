@@ -37,7 +37,7 @@ struct box {
   ERL_NIF_TERM node; /* Of a pid, whose id is number. */
   uint32_t serial;
   uint32_t creation;
-  _Alignas(16) unsigned char bytes[]; /* Or elements, or pairs. */
+  alignas(16) unsigned char bytes[]; /* Or elements, or pairs. */
 };
 
 /*--------------------------------------------------------------------

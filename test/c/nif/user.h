@@ -13,7 +13,6 @@
 #ifndef HOLT_TEST_USER_H
 #define HOLT_TEST_USER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

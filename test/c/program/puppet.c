@@ -6,7 +6,6 @@
  * The answer is {Code, Text, Type, Term, From, Number, Instance}.  After
  * HOLT_FAILED, From is the code.  An empty packet ends the program. */
 #include <poll.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

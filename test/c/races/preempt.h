@@ -11,7 +11,7 @@ const void *preempt(const void *object);
 
 #undef atomic_load
 #undef atomic_load_explicit
-#define atomic_load(object) (*(__typeof__(object))preempt(object))
+#define atomic_load(object) (*(typeof(object))preempt(object))
 #define atomic_load_explicit(object, order) atomic_load(object)
 
 #endif /* HOLT_TEST_PREEMPT_H */

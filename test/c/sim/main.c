@@ -50,7 +50,7 @@ struct report {
   uint64_t runs;
   double seconds;
   char failure[SIM_FAILURE_BYTES];
-  _Alignas(max_align_t) uint8_t total[]; /* The world's. */
+  alignas(max_align_t) uint8_t total[]; /* The world's. */
 };
 
 struct config {

@@ -6,7 +6,6 @@
 #ifndef HOLT_TEST_SIM_APART_H
 #define HOLT_TEST_SIM_APART_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

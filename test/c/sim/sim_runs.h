@@ -4,7 +4,6 @@
 #ifndef HOLT_TEST_SIM_RUNS_H
 #define HOLT_TEST_SIM_RUNS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 /* This file is instrumented like the sources of the NIF. */
 #include "planted.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 #include <sys/mman.h>

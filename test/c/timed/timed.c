@@ -168,7 +168,7 @@ typedef ERL_NIF_TERM (*function)(ErlNifEnv *env, int argc,
 static const function functions[] = { ALL(CALL_NAME) };
 
 #define FUNCTIONS_MAX (sizeof functions / sizeof functions[0])
-_Static_assert(FUNCTIONS_MAX == OWNER_DOWN, "callbacks follow the functions");
+static_assert(FUNCTIONS_MAX == OWNER_DOWN, "callbacks follow the functions");
 
 /*--------------------------------------------------------------------
  * Callbacks */

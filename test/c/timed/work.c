@@ -11,7 +11,7 @@
 #define BYTES_PER_NS 8u
 #define CODED_BYTE_NS 20u
 
-static _Thread_local struct work done;
+static thread_local struct work done;
 
 struct work
 work_done(void)

@@ -5,7 +5,6 @@
  * registers its cases with CUnit.  A new file adds its noun to the list below
  * and nothing else.
  */
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

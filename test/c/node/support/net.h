@@ -17,7 +17,6 @@
 #ifndef HOLT_TEST_NET_H
 #define HOLT_TEST_NET_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -23,7 +23,6 @@
 #ifndef HOLT_TEST_MAP_TWIN_H
 #define HOLT_TEST_MAP_TWIN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

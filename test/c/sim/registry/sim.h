@@ -34,7 +34,6 @@
 #ifndef HOLT_TEST_SIM_H
 #define HOLT_TEST_SIM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -15,7 +15,6 @@
 #ifndef HOLT_TEST_SIM_PRESENCE_H
 #define HOLT_TEST_SIM_PRESENCE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

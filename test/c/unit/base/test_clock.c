@@ -2,7 +2,6 @@
 #include <holt/clock.h>
 
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 

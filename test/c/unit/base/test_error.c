@@ -2,7 +2,6 @@
 #include <holt/error.h>
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
 

@@ -2,7 +2,6 @@
 #include "base/hash.h"
 
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

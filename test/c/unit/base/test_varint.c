@@ -123,9 +123,11 @@ read_fixed_widths_in_order(void)
 static void
 read_past_the_end_sticks(void)
 {
-  static const uint8_t bytes[] = { 1, 2, 3 };
+  static const uint8_t input[] = { 1, 2, 3 };
+  /* If gcc sees the array, it warns about the reads that the reader refuses. */
+  const uint8_t *const volatile bytes = input;
   struct holt_reader reader;
-  holt_reader_init(&reader, bytes, sizeof bytes);
+  holt_reader_init(&reader, bytes, sizeof input);
   CU_ASSERT_EQUAL(holt_read_u32be(&reader), 0);
   CU_ASSERT_EQUAL(reader.error, HOLT_ERR_MALFORMED);
   CU_ASSERT_EQUAL(holt_read_u8(&reader), 0);
@@ -133,7 +135,7 @@ read_past_the_end_sticks(void)
   CU_ASSERT_PTR_NULL(holt_read_bytes(&reader, 0));
   CU_ASSERT_EQUAL(holt_read_left(&reader), 0);
 
-  holt_reader_init(&reader, bytes, sizeof bytes);
+  holt_reader_init(&reader, bytes, sizeof input);
   holt_read_fail(&reader, HOLT_ERR_LIMIT);
   CU_ASSERT_PTR_NULL(holt_read_bytes(&reader, 1));
   CU_ASSERT_EQUAL(reader.error, HOLT_ERR_LIMIT);
@@ -143,7 +145,7 @@ read_past_the_end_sticks(void)
   CU_ASSERT_EQUAL(holt_read_u8(&reader), 0);
   CU_ASSERT_EQUAL(reader.error, HOLT_ERR_MALFORMED);
 
-  holt_reader_init(&reader, bytes, sizeof bytes);
+  holt_reader_init(&reader, bytes, sizeof input);
   CU_ASSERT_PTR_NULL(holt_read_bytes(&reader, SIZE_MAX));
 }
 

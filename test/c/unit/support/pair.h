@@ -16,7 +16,6 @@
 #ifndef HOLT_TEST_PAIR_H
 #define HOLT_TEST_PAIR_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

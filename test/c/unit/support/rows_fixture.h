@@ -10,7 +10,6 @@
 #ifndef HOLT_TEST_ROWS_FIXTURE_H
 #define HOLT_TEST_ROWS_FIXTURE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>

@@ -18,6 +18,7 @@ saved_add(struct saved *saved, const uint8_t *chunk, size_t size)
   CU_ASSERT_FATAL(saved->count < SAVED_CHUNKS &&
                   offset + size <= sizeof saved->bytes);
   memcpy(saved->bytes + offset, chunk, size);
+  /* NOLINTNEXTLINE(clang-analyzer-security.ArrayBound): checked above. */
   saved->offsets[++saved->count] = offset + size;
 }
 

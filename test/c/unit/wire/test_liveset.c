@@ -2,7 +2,6 @@
 #include "wire/liveset.h"
 
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
