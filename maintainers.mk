@@ -364,14 +364,14 @@ stalls:
 # Checking it
 
 ## check         Run all static checks: gcc and clang warnings, Dialyzer, xref, EDoc, tidy, lint
-##                 SKIP=extended leaves out clang and EDoc, and lints only what is unreleased
+##                 SKIP=extended leaves out clang and EDoc, and analyzes C less deeply
 ##                 OTP=28 uses that release's Dialyzer, which is faster (needs micromamba)
 .PHONY: check
 check:
 	@tools/require check
 	@$(MAKE) --no-print-directory native
 	@$(MAKE) --no-print-directory check-beam check-c tidy
-	@$(if $(filter extended,$(SKIP)),JOBS=$(JOBS) tools/lint --unreleased,\
+	@$(if $(filter extended,$(SKIP)),JOBS=$(JOBS) tools/lint,\
 	  $(MAKE) --no-print-directory check-extended)
 
 .PHONY: check-extended check-edoc
@@ -388,9 +388,12 @@ lint:
 	@JOBS=$(JOBS) tools/lint $(FILES)
 
 # tools/lint decides which files these run on. The analyzer does not know C23's form of va_start.
+# Its shallow mode has the same checks, follows fewer calls, and takes a tenth of the time.
+ANALYSIS = $(if $(filter extended,$(SKIP)),shallow,deep)
 clang-tidy/%: FORCE
 	$(Q)clang-tidy-22 --quiet $* -- -x c -std=c23 -Iinclude -DHOLT_VERIFY -fno-caret-diagnostics \
-	  '-D__builtin_c23_va_start=__builtin_va_start' $(call FOLDER_FLAGS,$*)
+	  '-D__builtin_c23_va_start=__builtin_va_start' -Xclang -analyzer-config \
+	  -Xclang mode=$(ANALYSIS) $(call FOLDER_FLAGS,$*)
 
 CHECKED_SRC := $(CORE_SRC) $(NIF_SRC) $(LIB_SRC) $(UNIT_SRC) $(SIM_SRC) \
   $(TEST_NIF_SRC) $(RACES_SRC) $(TIMED_SRC) $(WATCH_SRC) $(BENCH_SRC) $(FUZZ_CORE_SRC) \
