@@ -15,7 +15,7 @@ defmodule Holt.FromHordePlanTest do
   for to <- [:holt, :horde] do
     for fault <- [:kill, :crash] do
       test "on the way to #{to}, a #{fault} loses no child and leaves no sole one doubled" do
-        for seed <- 1..300 do
+        for seed <- 1..:holt_ct.extended(300, 60) do
           {wanted, running} = simulate(unquote(to), seed, unquote(fault))
           assert {seed, wanted -- running} == {seed, []}
           assert {seed, Enum.reject(running -- wanted, &(&1 == :twin))} == {seed, []}
@@ -24,7 +24,7 @@ defmodule Holt.FromHordePlanTest do
     end
 
     test "on the way to #{to}, exactly the children that have not ended arrive" do
-      for seed <- 1..100 do
+      for seed <- 1..:holt_ct.extended(100, 20) do
         {wanted, running} = simulate(unquote(to), seed, :none)
         assert {seed, running} == {seed, wanted}
       end

@@ -230,6 +230,7 @@ defmodule Holt.LeaveTest do
     Enum.each([a, b, c], &Test.kill/1)
   end
 
+  @tag :extended
   test "singletons, entities and supervisors without a majority serve after their turn" do
     %{nodes: [a, b], book: book} = cluster(2)
 

@@ -30,7 +30,6 @@ all() ->
         deleted_log_takes_no_write,
         lost_log_is_not_saved_under_another_reader,
         write_that_loses_its_log_is_not_acknowledged,
-        replaced_file_gets_no_old_log,
         log_that_cannot_be_moved_in_is_set_aside,
         shm_of_the_next_file_stays,
         dump_opens,
@@ -51,6 +50,7 @@ all() ->
         two_os_processes_lose_nothing_in_a_kill
     ] ++
         holt_ct:extended([
+            replaced_file_gets_no_old_log,
             damage_in_a_large_file_ends_all_writes,
             file_that_is_mounted_alone_is_refused,
             node_without_its_log_leaves_the_next_one_alone,
