@@ -271,7 +271,9 @@ holt_ring_owner(const struct holt_ring *ring, const void *key, size_t key_size)
    * show that. */
   const struct holt_ring copy = *ring;
   uint64_t least = owner.draw & HOLT_HASH_MIX_TOP;
+#ifndef __clang__ /* It warns where it does not unroll, as on 32-bit ARM. */
 #pragma GCC unroll 4
+#endif
   for (uint32_t i = 1; i < copy.count; i++) {
     if (__builtin_expect(
           holt__hash_mix_top(hash ^ slot_seed(&copy, i)) >= least, 0)) {
