@@ -147,7 +147,7 @@ singleton_neither_delays_nor_fails_the_boot(_Config) ->
 
     %% The waiter comes before the singleton, and sleeps in holt_wait.
     Waiter = call(Node, erlang, spawn, [?MODULE, await_job, []]),
-    await_equal({current_function, {holt_wait, await, 3}}, fun() ->
+    await_equal({current_function, {holt_wait, rest, 3}}, fun() ->
         call(Node, erlang, process_info, [Waiter, current_function])
     end),
     ok = call(Node, application, set_env, [?MODULE, is_down, true]),
