@@ -111,8 +111,12 @@ defmodule Holt.SmallClustersTest do
     assert running(nodes) == before
 
     own = Lab.alive([a])
+    own_keys = for {key, _pid} <- own, do: key
     pause([a], fn -> Test.kill(b) end)
-    assert add(a, :jam) == [[:jam, :milk, :tea]]
+    assert add(a, :jam, own_keys) == [[:jam, :milk, :tea]]
+    # Until the node has read the end of its connection, it sends calls to the killed one.
+    Lab.await(fn -> b not in Test.call(a, Node, :list, []) end)
+    assert add(a, :jam, @keys -- own_keys) == [[:jam, :milk, :tea]]
     assert own -- running([a]) == []
     Lab.await(fn -> Test.call(a, :holt_nif, :is_awake, []) end)
   end
@@ -242,8 +246,8 @@ defmodule Holt.SmallClustersTest do
     Enum.each(nodes, &Test.thaw/1)
   end
 
-  defp add(node, line),
-    do: Enum.uniq(Lab.all(node, {Notebook, :call}, Enum.map(@keys, &[&1, {:add, line}])))
+  defp add(node, line, keys \\ @keys),
+    do: Enum.uniq(Lab.all(node, {Notebook, :call}, Enum.map(keys, &[&1, {:add, line}])))
 
   # The processes, once each member has settled and each child runs once.
   defp running(nodes) do
