@@ -158,9 +158,8 @@ run(look, Store) ->
     holt_entity_store:use_here(Store, look, [[Kind || #member{kind = Kind} <- members(Store)]]).
 
 -spec announce([#member{}], store()) -> ok | holt_entity_store:failure().
-%% The next look must begin in a later millisecond.
 announce([], _Store) ->
-    timer:sleep(1);
+    ok;
 announce(Members, Store) ->
     {Some, Others} = lists:split(min(length(Members), ?TYPES_MAX), Members),
     Hosts = [{Kind, Actor} || #member{kind = Kind, actor = Actor} <- Some],
@@ -168,6 +167,9 @@ announce(Members, Store) ->
     case holt_entity_store:use_here(Store, announce, [Hosts]) of
         ok ->
             Answered = holt_deadline:now_ms(),
+            %% Any process that sees the stay may look at once, and only a look that begins in a
+            %% later millisecond counts.
+            timer:sleep(1),
             lists:foreach(fun(Member) -> extend(Member, Began, Answered) end, Some),
             announce(Others, Store);
         Failure ->
