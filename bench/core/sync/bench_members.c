@@ -6,6 +6,8 @@
 
 #include "bench_world.h"
 
+#include <assert.h>
+
 #define NAMES_EACH 100u
 #define STEP_MS 100u
 #define IDLE_S 1u
@@ -60,6 +62,7 @@ converged_ms(size_t members)
 static void
 simulate(size_t members, const struct bench_name *names)
 {
+  assert(members > 1);
   static struct bench_calls calls;
   bench_open(&world, members, HOLT_POLICY_UNIQUE_KEEP_NEWEST, &calls);
   world.lazy = true;

@@ -7,6 +7,8 @@
  * node starts it. */
 #include "socket/lane.h"
 
+#include <assert.h>
+
 static bool
 has_message(const struct list *errands)
 {
@@ -40,6 +42,7 @@ mark_lanes(struct list *lanes, const struct dist_peer *peer, enum outage outage)
       lane->outage_ms = uv_now(lane->server->config.loop);
     } else if ((is_sending || has_message(&lane->waiting)) &&
                !names_are_entity_ids(lane->server, lane->instance)) {
+      assert(!is_sending || lane->trip.relay != NULL);
       lane->outage = outage;
       lane->trip.is_kept = is_sending && lane->trip.relay->peer == peer;
       lane_stall(lane);
