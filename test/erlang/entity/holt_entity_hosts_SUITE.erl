@@ -368,7 +368,8 @@ save_waits_for_a_member_while_another_joins(_Config) ->
 activation_waits_for_the_writes_of_a_lost_node(_Config) ->
     {Id, B, C} = lose_node_ahead_of_its_successor(),
     Early = call(B, fun() -> catch holt_entity:call(?E, Id, get, 500) end),
-    ?assertMatch({'EXIT', {_, {holt_entity, call, _}}}, Early),
+    {'EXIT', {Why, {holt_entity, call, _}}} = Early,
+    ?assert(lists:member(Why, [timeout, no_node_available]), Why),
     ok = call(C, sys, resume, [holt_replica:process_name(?MAP)]),
     ?assertEqual([3], add(B, [Id])).
 
@@ -401,7 +402,8 @@ lose_node_ahead_of_its_successor() ->
     ok = call(C, sys, suspend, [holt_replica:process_name(?MAP)]),
     ?assertEqual([2], add(B, [Id])),
     ok = holt_test:kill(A),
-    wait_until(fun() -> takers(B) =:= [B, C] end, ?WAIT_MS),
+    %% The supervisor and the registry each confirm the loss, and a call follows the registry.
+    wait_until(fun() -> takers(B) =:= [B, C] andalso hosts(B) =:= [] end, ?WAIT_MS),
     {Id, B, C}.
 
 %% The types differ only in their options, and all their entities begin on one node.
