@@ -45,6 +45,7 @@ defmodule Holt.ManualTest do
     "synchronous_commit is off",
     "keeps its state, and runs",
     "although its after_save/1 has failed",
+    "waits for each save",
     "different ids",
     "two clusters share the table",
     "has not stopped in time",

@@ -22,6 +22,7 @@ all() ->
         runaway_alarm_kills_only_its_entity,
         waiting_messages_do_not_count,
         unsaved_values_do_not_count,
+        large_heap_is_logged_once,
         task_has_only_a_given_limit
     ] ++ holt_ct:extended([largest_state_fits, longest_backlog_fits]).
 
@@ -91,6 +92,16 @@ unsaved_values_do_not_count(_Config) ->
     ok = holt_ct_postgres:fault(none),
     holt_ct_writer:release(Write),
     ?assertEqual([ok], lists:usort(results(Calls))).
+
+%% The cache takes a sixth of the limit.
+large_heap_is_logged_once(_Config) ->
+    Log = record_log(),
+    start(#{max_heap_bytes => 100000000}),
+    ask(large, fun() -> put(cache, lists:seq(1, 1000000)) end),
+    [?assertEqual(N, call(Id, {add, n})) || N <- [1, 2, 3], Id <- [large, small]],
+    Lines = [Line || {line, Line} <- ets:lookup(Log, line), string:find(Line, "heap") =/= nomatch],
+    ?assertMatch([_], Lines),
+    await_line(Log, "entity .*holt_ct_entity :?large waits for each save.* max_heap_bytes").
 
 task_has_only_a_given_limit(_Config) ->
     Outcome = fun(Id, Function) ->
