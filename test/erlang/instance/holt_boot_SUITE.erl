@@ -10,7 +10,7 @@
 -import(holt_test, [call/2, call/4]).
 
 all() ->
-    [refused_handshake_keeps_only_new_nodes_unready] ++
+    [refused_handshake_keeps_only_new_nodes_unready, starting_application_keeps_a_node_unready] ++
         holt_ct:extended([
             ready_covers_every_instance_that_a_peer_runs,
             hanging_node_is_the_only_one_without_an_answer,
@@ -23,6 +23,54 @@ all() ->
 
 end_per_testcase(_Case, _Config) ->
     holt_test:stop().
+
+%% The applications start after the boot script, as under `mix run'.
+starting_application_keeps_a_node_unready(_Config) ->
+    #{nodes := [Node]} = holt_test:start_cluster(1),
+    ?assertEqual({error, [starting]}, call(Node, fun check_between_two_applications/0)),
+    ok = call(Node, fun() -> begin_application(shop) end),
+    ?assertEqual({error, [starting]}, readiness(Node, #{})),
+    go = call(Node, erlang, send, [shop, go]),
+    await_ready(Node, #{}),
+    ok = call(Node, fun() -> begin_application(later) end),
+    ?assertEqual(ok, readiness(Node, #{})),
+    go = call(Node, erlang, send, [later, go]).
+
+%% The check is held from its first look at the applications until another one has started.
+check_between_two_applications() ->
+    Test = self(),
+    Check = spawn_link(fun() -> receive go -> Test ! {checked, holt_cluster:readiness()} end end),
+    Hold = fun
+        (waiting, {in, {'$gen_call', {From, _}, info}}, _Name) ->
+            case process_info(From, parent) of
+                {parent, Check} -> Test ! looking, receive {Test, answer} -> done end;
+                _Other -> waiting
+            end;
+        (waiting, _Event, _Name) ->
+            waiting
+    end,
+    ok = sys:install(application_controller, {Hold, waiting}),
+    Check ! go,
+    receive looking -> true = erlang:suspend_process(Check) end,
+    application_controller ! {Test, answer},
+    ok = application:load({application, library, []}),
+    ok = application:start(library),
+    true = erlang:resume_process(Check),
+    receive {checked, Result} -> Result end.
+
+begin_application(Name) ->
+    ok = application:load({application, Name, [{mod, {?MODULE, Name}}]}),
+    _ = spawn(application, start, [Name]),
+    wait_until(fun() -> is_pid(whereis(Name)) end),
+    ok.
+
+%% The callbacks of such an application.
+start(normal, Name) ->
+    true = register(Name, self()),
+    receive go -> {ok, spawn_link(timer, sleep, [infinity])} end.
+
+stop(_State) ->
+    ok.
 
 %% The caller of the start goes on, as a boot script does, before the node begins to halt.
 node_whose_application_has_failed_is_not_ready(_Config) ->
