@@ -277,6 +277,8 @@ inject(freeze, #{nodes := [A | Others] = Nodes} = World) ->
 inject(netsplit, #{nodes := [A | Others] = Nodes} = World) ->
     ok = holt_test:partition([A], Others),
     progress(Nodes, 5 * step(World)),
+    %% The sides may have failed over one after the other.  Now each writes after the other has.
+    progress(Nodes, 2 * step(World)),
     heal(Nodes),
     {World, []};
 inject(partial_netsplit, #{nodes := [A, B, C] = Nodes} = World) ->
