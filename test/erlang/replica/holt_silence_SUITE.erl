@@ -216,6 +216,10 @@ cast_in_full_connection() ->
     end),
     ok = holt_test:thaw(B),
     ?assertEqual({messages, []}, call(A, erpc, call, [B, erlang, process_info, [Box, messages]])),
+    %% The courier learns of the room by the exit of this process.
+    {dictionary, Dictionary} = call(A, erlang, process_info, [Courier, dictionary]),
+    {holt_send, #{B := {Waiter, _}}} = lists:keyfind(holt_send, 1, Dictionary),
+    wait_until(fun() -> not call(A, erlang, is_process_alive, [Waiter]) end),
     ok = holt_test:freeze(B),
     ok = congest(A, B),
     true = call(A, erlang, exit, [Holder, kill]),
