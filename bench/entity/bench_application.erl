@@ -35,10 +35,10 @@ section(Setup, Rounds) ->
     _ = [saves_row(Setup, Driver, Rounds) || Driver <- Drivers],
     Previous = bench_nodes:previous(Setup),
     Measure = fun
-        (previous) -> lifecycle(hd(Previous), lists:last(Drivers), large);
+        (previous) -> lifecycle(Previous, lists:last(Drivers), large);
         (Size) -> lifecycle(Setup, lists:last(Drivers), Size)
     end,
-    Beside = [{small, "one type, one singleton"} | [{previous, "previous build"} || _ <- Previous]],
+    Beside = [{small, "one type, one singleton"}, {previous, "previous build"}],
     Contenders = [large | [Other || {Other, _} <- Beside]],
     Measured = bench_rows:rounds(min(Rounds, ?ROUNDS_MAX), Contenders, Measure),
     Row = fun(What, Key, Goals) ->

@@ -47,7 +47,7 @@ beside_previous(#{work := Work} = Setup, Rounds) ->
         ok = bench_nodes:call(Node, ?MODULE, open_saves, [Dir]),
         Node
     end,
-    Previous = Setup#{ebin := os:getenv("PREVIOUS_EBIN")},
+    Previous = bench_nodes:previous(Setup),
     Nodes = maps:map(Open, #{holt => Setup, previous => Previous}),
     Time = fun(Build) -> bench_nodes:call(map_get(Build, Nodes), ?MODULE, save, [holt, turn]) end,
     Medians = [bench_rows:median_turn(?TURNS, [holt, previous], Time) || _ <- lists:seq(1, Rounds)],

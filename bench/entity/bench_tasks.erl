@@ -42,7 +42,7 @@ section(many, Setup, Rounds) ->
 section(none, Setup, Rounds) ->
     title("entities without tasks", "time per call, one caller"),
     Open = {?MODULE, [bench_entities]},
-    with_node(Setup#{ebin := os:getenv("PREVIOUS_EBIN")}, Open, fun(Old) ->
+    with_node(bench_nodes:previous(Setup), Open, fun(Old) ->
         with_node(Setup, Open, fun(New) ->
             Row = fun(What, Work) ->
                 row(What, {New, Work}, {{Old, Work}, "previous build"}, 1.15, Rounds)

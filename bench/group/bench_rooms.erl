@@ -33,7 +33,7 @@ section(Setup, Rounds) ->
         Row("publish to 1,000, against dispatch", publish, #{elixir => 1.05}),
         Row("list 1,000 with five fields", list, #{elixir => 3.5})
     end),
-    _ = [entering(#{holt => Setup, previous => Old}, Rounds) || Old <- bench_nodes:previous(Setup)],
+    entering(#{holt => Setup, previous => bench_nodes:previous(Setup)}, Rounds),
     bench_nodes:with(Setup, ["a", "b", "c"], [pg, group], fun(Nodes, Contenders, Beside) ->
         joining(Nodes, Contenders, Beside, Rounds)
     end).

@@ -12,7 +12,7 @@
 
 -spec rows(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 rows(Setup, Rounds) ->
-    Daemons = #{holtd => Setup, released => released(Setup)},
+    Daemons = #{holtd => Setup, released => bench_nodes:previous(Setup)},
     ok = rows(Daemons, [], Rounds, [
         {"20,000 casts of a C client, to 20 keys", "cast", [20000, 20]},
         {"... to 1,000 keys", "cast", [20000, ?KEYS]},
@@ -22,25 +22,6 @@ rows(Setup, Rounds) ->
         {"3,000 casts to a node 20 ms away", "cast", [3000, 20]},
         {"100 casts to unknown keys, 20 ms away", "unknown", [100, ?KEYS]}
     ]).
-
-%% A daemon is found beside the folder of the beams.
--spec released(bench_nodes:setup()) -> bench_nodes:setup().
-released(Setup) ->
-    case bench_nodes:previous(Setup) of
-        [Previous] ->
-            Previous;
-        [] ->
-            Root = bench_programs:root(Setup),
-            Directory = filename:join(Root, "_build/bench/daemon-" ++ release()),
-            Script = filename:join(Root, "bench/program/build-daemon"),
-            Output = os:cmd(["'", Script, "' ", release(), " '", Directory, "' 2>&1; echo $?"]),
-            {"0", _} = {lists:last(string:lexemes(Output, "\n")), Output},
-            Setup#{ebin := filename:join(Directory, "ebin")}
-    end.
-
--spec release() -> string().
-release() ->
-    os:getenv("PREVIOUS_RELEASE").
 
 -spec rows(#{atom() => bench_nodes:setup()}, [string()], pos_integer(), [workload()]) -> ok.
 rows(#{holtd := Setup} = Daemons, Arguments, Rounds, Workloads) ->

@@ -5,7 +5,7 @@
 -behaviour(gen_server).
 
 %% On the conductor
--export([rows/2, run/4, output/2, root/1]).
+-export([rows/2, run/4, output/2]).
 %% On a node
 -export([start_server/1, await/1, time_calls/1]).
 -export([init/1, handle_call/3, handle_cast/2]).

@@ -20,7 +20,7 @@
 section(Setup, Rounds) ->
     bench_rows:title("hot paths", "1,000 entries on two nodes, one caller"),
     [New, _] = NewNodes = cluster(Setup, "ab"),
-    [Old, _] = OldNodes = cluster(Setup#{ebin := os:getenv("PREVIOUS_EBIN")}, "cd"),
+    [Old, _] = OldNodes = cluster(bench_nodes:previous(Setup), "cd"),
     ok = timer:sleep(?NEW_MAP_MS),
     Row = fun(What, Work, Goals) ->
         Times = [turns(#{holt => New, previous => Old}, Work) || _ <- lists:seq(1, Rounds)],

@@ -32,12 +32,12 @@ section(Setup, AllRounds) ->
     Peers = bench_peers:beside([pg, syn, group]),
     Previous = bench_nodes:previous(Setup),
     WithoutDefault = Setup#{args => ["-holt", "default", "false"]},
-    Beside = Peers ++ [{previous, "previous build"} || Previous =/= []],
+    Beside = Peers ++ [{previous, "previous build"}],
     Runs =
         [{few, idle_only(Setup, 1, Rounds)}, {many, idle_only(Setup, ?INSTANCES, Rounds)}] ++
             [{Who, measure(Setup, Who, Size, Rounds)} || Who <- [holt | [W || {W, _} <- Peers]]] ++
             [{no_default, measure(WithoutDefault, holt, Size, Rounds)}] ++
-            [{previous, measure(Other, holt, Size, Rounds)} || Other <- Previous],
+            [{previous, measure(Previous, holt, Size, Rounds)}],
     All = [
         maps:from_list([{Who, lists:nth(Round, Run)} || {Who, Run} <- Runs])
      || Round <- lists:seq(1, Rounds)

@@ -84,11 +84,8 @@ named(Setup, Rounds) ->
 %% @doc Compares children with the build of holt whose ebin directory is `HOLT_PREVIOUS'.
 -spec previous(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 previous(Setup, Rounds) ->
-    Ebin = os:getenv("HOLT_PREVIOUS", ""),
-    filelib:is_regular(filename:join(Ebin, "holt.app")) orelse
-        error({"HOLT_PREVIOUS must be the ebin directory of a build of holt", Ebin}),
     bench_rows:title("previous", "children, beside another build of holt"),
-    Setups = #{holt => Setup, previous => Setup#{ebin := Ebin}},
+    Setups = #{holt => Setup, previous => bench_nodes:previous(Setup)},
     All = [paired(Setups, Round) || Round <- lists:seq(1, Rounds)],
     Row = fun(What, Key) ->
         Others = [{previous, "previous build"}],

@@ -61,10 +61,9 @@ limit_row(What, LimitMs, Rounds, Measure) ->
 
 -spec slow_terminate_row(bench_nodes:setup(), pos_integer(), pos_integer()) -> ok.
 slow_terminate_row(Setup, Rounds, Count) ->
-    Ebin = os:getenv("PREVIOUS_EBIN", ""),
-    Others = [{previous, "previous release"} || filelib:is_regular(Ebin ++ "/holt.app")],
-    Setups = #{holt => Setup, previous => Setup#{ebin := Ebin}},
-    Times = bench_rows:rounds(Rounds, [holt | [Who || {Who, _} <- Others]], fun(Who) ->
+    Others = [{previous, "previous release"}],
+    Setups = #{holt => Setup, previous => bench_nodes:previous(Setup)},
+    Times = bench_rows:rounds(Rounds, [holt, previous], fun(Who) ->
         slow_terminate(map_get(Who, Setups), Count)
     end),
     What = [bench_rows:thousands(Count), " children with a 5 s terminate/2"],

@@ -34,10 +34,13 @@ setup(Work, Ebin) ->
     Unique = string:lowercase(integer_to_list(rand:uniform(1 bsl 40), 36)),
     #{work => Work, ebin => Ebin, unique => Unique, epmd => start_epmd(Work, 5)}.
 
-%% @doc Returns the setup for the build in `HOLT_PREVIOUS', if that is set.
--spec previous(setup()) -> [setup()].
+%% @doc Returns the setup for the build in `HOLT_PREVIOUS'.  Its daemon is beside its beams.
+-spec previous(setup()) -> setup().
 previous(Setup) ->
-    [Setup#{ebin := Ebin} || [_ | _] = Ebin <- [os:getenv("HOLT_PREVIOUS")]].
+    Ebin = os:getenv("HOLT_PREVIOUS", ""),
+    filelib:is_regular(filename:join(Ebin, "holt.app")) orelse
+        error({"HOLT_PREVIOUS must be the ebin directory of a build of holt", Ebin}),
+    Setup#{ebin := Ebin}.
 
 %% @doc What the function does with connected nodes of these letters, that have holt and those
 %% of the others that can be run here; nothing, when there are none.
