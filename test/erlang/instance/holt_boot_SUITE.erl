@@ -10,8 +10,9 @@
 -import(holt_test, [call/2, call/4]).
 
 all() ->
-    [refused_handshake_keeps_only_new_nodes_unready, starting_application_keeps_a_node_unready] ++
+    [starting_application_keeps_a_node_unready] ++
         holt_ct:extended([
+            refused_handshake_keeps_only_new_nodes_unready,
             ready_covers_every_instance_that_a_peer_runs,
             hanging_node_is_the_only_one_without_an_answer,
             node_whose_application_has_failed_is_not_ready,
