@@ -21,6 +21,9 @@
 %% The leave waits no longer for the entities, but the type's own turn does.  Until that turn they
 %% take calls, so renewed long polls would hold up the tree for as long as it waited here.
 -define(LEAVE_MS, 500).
+%% The types leave one after another.  Once one has used up its time, each of the others gets only
+%% this, or their long polls would add up.
+-define(LEAVE_AFTER_SLOW_MS, 25).
 
 -type config() :: holt_entity_config:config().
 
@@ -43,13 +46,25 @@ leave(Type) ->
     ok = holt_outbox:await(Type, not_last),
     ok = holt_node_facts:put({?MODULE, has_waited, Type}, true),
     ok = ask_to_leave(Host),
+    await_entities(Config).
+
+-spec await_entities(config()) -> ok.
+await_entities(Config) ->
+    Ms =
+        case holt_node_facts:get({?MODULE, has_been_slow}) of
+            true -> ?LEAVE_AFTER_SLOW_MS;
+            none -> ?LEAVE_MS
+        end,
     Try = fun() ->
         case holt_entity_names:count(Config, node()) > 0 andalso is_away(Config) of
             true -> again;
             false -> ok
         end
     end,
-    holt_deadline:poll(Try, holt_deadline:new(?LEAVE_MS), ok).
+    case holt_deadline:poll(Try, holt_deadline:new(Ms), slow) of
+        ok -> ok;
+        slow -> holt_node_facts:put({?MODULE, has_been_slow}, true)
+    end.
 
 %% The host gives up its weight and begins to passivate, if a peer takes entities.
 -spec ask_to_leave(Host :: atom()) -> ok.

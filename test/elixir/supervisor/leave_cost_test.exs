@@ -7,6 +7,7 @@ defmodule Holt.LeaveCostTest do
   alias Lab.Stopping.{Brake, First}
 
   @moduletag timeout: 180_000
+  @passive_type %{store: :holt_store_map, save_init: false, redistribution: :passive}
 
   test "a supervisor keeps its lead while its children keep ending" do
     {[a, b], book} = cluster(2)
@@ -58,6 +59,36 @@ defmodule Holt.LeaveCostTest do
     go(poll)
     Lab.await(fn -> {:answer, First, 1, :ok} in Lab.notes(book) end)
     assert Test.call(b, First, :call, [1, :node, 60_000]) == b
+    Enum.each([a, b], &Test.kill/1)
+  end
+
+  # A wait of 500 ms counts a type's entities 30 times. CPU load can only lower that number.
+  test "the long polls of many entity types hold up the leave once" do
+    {[a, b], book} = cluster(2)
+    types = :holt_ct_types.names(12)
+    specs = for type <- types, do: :holt_entity.child_spec(type, @passive_type)
+    for node <- [a, b], do: Test.call(node, :holt_ct_types, :define, [types, First])
+    boot(a, supervisors() ++ specs)
+    start_child(a, :one, Pod.slow(:earlier))
+
+    for type <- types do
+      Test.call(a, :erlang, :spawn, [:holt_entity, :call, [type, type, :defer, 100_000]])
+      held(book, {First, type})
+    end
+
+    boot(b, supervisors() ++ specs)
+    Lab.ready([a, b], [:one | types])
+
+    for type <- types,
+        do: Lab.await(fn -> Test.call(a, :holt_ct_types, :are_able, [type, [a, b]]) end)
+
+    count = {:holt_entity_names, :count, 2}
+    {:module, _} = Test.call(a, :code, :ensure_loaded, [:holt_entity_names])
+    1 = Test.call(a, :erlang, :trace_pattern, [count, true, [:call_count]])
+    stop(a)
+    held(book, :earlier)
+    assert {:call_count, looks} = Test.call(a, :erlang, :trace_info, [count, :call_count])
+    assert looks in 12..180
     Enum.each([a, b], &Test.kill/1)
   end
 
