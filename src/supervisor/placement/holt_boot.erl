@@ -12,12 +12,14 @@
 
 -behaviour(gen_server).
 
--export([new_table/0, watch/1, is_booting/1]).
+-export([new_table/0, watch/1, is_booting/1, applications/1]).
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(POLL_MS, 50).
 %% The application controller does not answer while it stops an application.
 -define(LOOK_MS, 200).
+%% The server waits longer than those who ask it.
+-define(CONTROLLER_MS, 5000).
 
 -type timer() :: reference() | none.
 
@@ -53,6 +55,22 @@ is_watched(Name) ->
         ets:member(?MODULE, Name)
     catch
         error:badarg -> false
+    end.
+
+%% @doc Asks the application controller, and returns the started applications if none is starting.
+-spec applications(Ms :: pos_integer()) ->
+    {started, [{Application :: atom(), application:restart_type()}]} | starting | no_answer.
+applications(Ms) ->
+    try holt_deadline:within(fun application:info/0, Ms) of
+        {ok, Info} ->
+            case maps:from_list(Info) of
+                #{starting := [], started := Started} -> {started, Started};
+                #{starting := [_ | _]} -> starting
+            end;
+        timeout ->
+            no_answer
+    catch
+        exit:_ControllerIsGone -> no_answer
     end.
 
 -spec start_link() -> gen_server:start_ret().
@@ -95,11 +113,14 @@ look(Timer) ->
 
 -spec has_ended() -> boolean().
 has_ended() ->
-    try
-        holt_node_stop:has_booted() andalso
-            (holt_node_stop:is_stopping() orelse lists:member({starting, []}, application:info()))
-    catch
-        exit:{timeout, _} -> false
+    holt_node_stop:has_booted() andalso
+        (holt_node_stop:is_stopping() orelse are_applications_started()).
+
+-spec are_applications_started() -> boolean().
+are_applications_started() ->
+    case applications(?CONTROLLER_MS) of
+        {started, _} -> true;
+        _StartingOrNoAnswer -> false
     end.
 
 -spec note_end(Name :: atom()) -> ok.
