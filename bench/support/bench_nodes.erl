@@ -83,15 +83,10 @@ start(Setup, Letter, Contenders, More) ->
     OsPid = peer:call(Peer, os, getpid, []),
     note_pid(Work, OsPid),
     Node = #node{peer = Peer, name = Name, os_pid = OsPid},
-    ok = call(Node, application, set_env, [holt, entity_defaults, entity_defaults(Ebin)]),
+    Defaults = [{store, holt_store_map}, {save_init, false}],
+    ok = call(Node, application, set_env, [holt, entity_defaults, Defaults]),
     ok = call(Node, bench_names, start, [Contenders]),
     Node.
-
-%% The previous release has no option save_init.
--spec entity_defaults(Ebin :: string()) -> [{atom(), term()}].
-entity_defaults(Ebin) ->
-    HasOption = filelib:is_file(filename:join(Ebin, "holt_entity_first_state.beam")),
-    [{store, holt_store_map} | [{save_init, false} || HasOption]].
 
 %% @doc Each with each.
 -spec connect([bench_node()]) -> ok.

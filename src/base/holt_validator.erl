@@ -24,7 +24,6 @@
 
 -type check() ::
     any
-    | not_available
     | boolean
     | timeout
     | {one_of, [atom(), ...]}
@@ -56,8 +55,6 @@ check(Name, Value, Table) ->
     case lists:keyfind(Name, 1, Table) of
         false ->
             {error, {unknown_option, Name}};
-        {_, _, not_available} ->
-            {error, {option_not_available, Name}};
         Row ->
             case run(element(3, Row), Value) of
                 true -> {ok, Value};

@@ -12,8 +12,8 @@
 -define(FIXED, [keys, owner_only, ids, children, restart_temporary_on_node_down]).
 
 -define(OF_REGISTRY, [
-    conflict, conflict_exit, conflict_grace_ms, quorum, voters, listeners, meta, partitions,
-    compressed, delta_crdt_options, value_bytes_max
+    conflict, conflict_exit, conflict_grace_ms, quorum, listeners, meta, partitions, compressed,
+    delta_crdt_options, value_bytes_max
 ]).
 
 -spec table() -> holt_validator:table().

@@ -51,7 +51,6 @@ const struct option_tuning option_tunings[OPTION_TUNINGS] = {
   TUNING(key_bytes_max, true, HOLT_KEY_BYTES_LIMIT, BYTES_WANTED("65535")),
   TUNING(value_bytes_max, true, HOLT_VALUE_BYTES_LIMIT,
          BYTES_WANTED("16777216")),
-  { "flap_ms_max", false, OPTION_TUNING_IGNORED, NUMBER_MAX, MS_WANTED },
 };
 
 const struct option_tuning *
@@ -69,9 +68,6 @@ void
 option_tuning_set(struct holt_tuning *tuning,
                   const struct option_tuning *option, uint64_t value)
 {
-  if (option->offset == OPTION_TUNING_IGNORED) {
-    return;
-  }
   unsigned char *const field = (unsigned char *)tuning + option->offset;
   if (option->is_size) {
     const size_t size = (size_t)value;

@@ -67,10 +67,7 @@ struct option_tuning {
   const char *wanted;
 };
 
-/* The offset of an option that stored files may have, and that is ignored. */
-#define OPTION_TUNING_IGNORED SIZE_MAX
-
-#define OPTION_TUNINGS 11u
+#define OPTION_TUNINGS 10u
 extern const struct option_tuning option_tunings[OPTION_TUNINGS];
 
 const struct option_tuning *option_tuning_find(const char *name);

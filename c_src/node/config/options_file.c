@@ -139,12 +139,15 @@ check_tuning(cfg_t *cfg, cfg_opt_t *opt)
 static cfg_t *
 file_new(void)
 {
-  cfg_opt_t tunings[OPTION_TUNINGS + 2];
+  cfg_opt_t tunings[OPTION_TUNINGS + 3];
   for (size_t i = 0; i < OPTION_TUNINGS; i++) {
     tunings[i] = (cfg_opt_t)CFG_INT(option_tunings[i].name, 0, CFGF_NODEFAULT);
   }
   tunings[OPTION_TUNINGS] = (cfg_opt_t)CFG_STR("keys", NULL, CFGF_NODEFAULT);
-  tunings[OPTION_TUNINGS + 1] = (cfg_opt_t)CFG_END();
+  /* Stored files may have this option, which has no effect. */
+  tunings[OPTION_TUNINGS + 1] =
+    (cfg_opt_t)CFG_INT("flap_ms_max", 0, CFGF_NODEFAULT);
+  tunings[OPTION_TUNINGS + 2] = (cfg_opt_t)CFG_END();
   const cfg_opt_t others[] = {
     CFG_BOOL("sname", cfg_false, CFGF_NONE),
     CFG_BOOL("no_vote", cfg_false, CFGF_NONE),

@@ -82,7 +82,7 @@ count_child(void *user, const struct holt_view *view)
                      &child);
   (void)child_state(&child, &pid);
   if (pid.size == 0) {
-    table->not_running += child.ended ? 0 : 1;
+    table->not_running++;
     return true;
   }
   for (size_t i = 0; i < table->count; i++) {

@@ -169,13 +169,9 @@ visit_key(void *user, const struct holt_view *view)
   struct search *const search = user;
   const struct instance *const instance =
     search->commands->instances[search->instance];
-  struct holt_child child = { .ended = false };
-  if (instance_kind(instance) == INSTANCE_CHILDREN) {
-    holt_child_of_view(instance_replica(instance), view, &child);
-  }
   /* Prefer the language that the instance's name suggests. */
   const bool elixir = strncmp(instance_name(instance), "Elixir.", 7) == 0;
-  if (!child.ended && !is_internal(search, instance, view) &&
+  if (!is_internal(search, instance, view) &&
       !try_spelling(search, instance, view, elixir)) {
     (void)try_spelling(search, instance, view, !elixir);
   }

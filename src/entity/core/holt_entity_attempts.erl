@@ -15,8 +15,6 @@
 %%      |-- a slow handler --|-- its statement runs --|-- clocks differ --|
 %%   no handler begins   no first save begins                      the row may go
 %% '''
-%%
-%% The previous release neither says that a call is a repeat nor keeps the mark at a change.
 -module(holt_entity_attempts).
 
 -export([is_overdue/2, first_save_until/2, keep_row/3, is_kept/3]).

@@ -24,11 +24,11 @@ give(Name, Pid, Order) ->
         false -> by_id(holt_child_id:id_of(Name, Pid), Name, Pid, Order)
     end.
 
-%% holt_stop_cycle needs the id.  The previous release would stop a duplicate, and not the child.
+%% holt_stop_cycle needs the id.
 -spec may_go_straight(node()) -> boolean().
 may_go_straight(Node) ->
     Node =/= node() andalso holt_heartbeat:state(Node) =:= alive andalso
-        not holt_stop_cycle:is_trapping_child() andalso holt_release:is_current(Node).
+        not holt_stop_cycle:is_trapping_child().
 
 -spec stop_straight(atom(), pid()) -> term().
 stop_straight(Name, Pid) ->

@@ -36,7 +36,6 @@ defmodule Holt.OptionTypesTest do
     case parse(module, %{key => make_ref()}) do
       {:error, {:bad_option, ^key, _, _}} when module == :holt_group -> key not in @of_unique_keys
       {:error, {:unknown_option, ^key}} -> false
-      {:error, {:option_not_available, ^key}} -> false
       _ -> true
     end
   end

@@ -365,8 +365,6 @@ defmodule Holt.RegistryTest do
             {3, "not a fun of one argument",
              fn -> Holt.Registry.update_value(registry, :mine, 7) end},
             {1, "the option name is missing", fn -> Holt.Registry.start_link(keys: :unique) end},
-            {1, "the option voters is not available in this version",
-             fn -> Holt.Registry.start_link(name: X, voters: [:a]) end},
             {1, "there is no option colour",
              fn -> Holt.Registry.start_link(name: X, colour: :red) end},
             {1, "the option keys must be unique, duplicate or group, not Foo.Bar",
@@ -389,11 +387,11 @@ defmodule Holt.RegistryTest do
 
     test "is readable in a supervisor's report" do
       Process.flag(:trap_exit, true)
-      children = [{Holt.Registry, name: X, voters: []}]
+      children = [{Holt.Registry, name: X, quorum: :strict}]
       assert {:error, reason} = Supervisor.start_link(children, strategy: :one_for_one)
 
       assert Exception.format_exit(reason) =~
-               "the option voters is not available in this version"
+               "the option quorum => strict is not available in this version"
     end
   end
 end

@@ -9,7 +9,7 @@ defmodule Holt.ReconnectTest do
 
   # A delay that depended on these options would outlast the test.
   test "a member that comes and goes is visible at each return" do
-    [a, b] = nodes(2, instances: [[name: :names, probe_ms: 600_000, flap_ms_max: 600_000]])
+    [a, b] = nodes(2, instances: [[name: :names, probe_ms: 600_000]])
     pid = Test.call(b, Connections, :idle, [])
     :yes = Test.call(b, :holt_registry, :register_name, [{:names, :cart}, pid])
     holder = fn -> Test.call(a, :holt_registry, :whereis_name, [{:names, :cart}]) end

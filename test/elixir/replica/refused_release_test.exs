@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.RefusedReleaseTest do
   @moduledoc """
-  Nodes that are two releases apart. The older ones run the real 0.9.0. Any other number stands for
-  this release's code under that number.
+  Nodes that are two releases apart. The older ones run the real 0.10.0. Any other number stands
+  for this release's code under that number.
   """
   use ExUnit.Case, async: true
   alias Holt.Test
   alias Lab.Changes.Kept
 
-  @too_old "0.9.0"
+  @too_old "0.10.0"
   @previous :holt_ct_release.previous()
   @current "#{Application.spec(:holt, :vsn)}"
   @number Keyword.fetch!(:holt_release.published(), :release)

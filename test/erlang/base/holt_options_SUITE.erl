@@ -24,7 +24,6 @@ end_per_suite(_Config) ->
     application:stop(holt).
 
 wrong_options_say_what_is_wrong(_Config) ->
-    Later = "the option ~s is not available in this version",
     Number = "the option ~s must be an integer from 1 to ~b, not ~p",
     Max = fun
         (key_bytes_max) -> 65535;
@@ -48,7 +47,6 @@ wrong_options_say_what_is_wrong(_Config) ->
         conflict_grace_ms,
         subscriber_messages_max
     ],
-    NotYet = [voters],
     Cases =
         [
             {#{}, "the option name is missing"},
@@ -80,10 +78,6 @@ wrong_options_say_what_is_wrong(_Config) ->
                     )}
              || {Key, Expected, Values} <- bad_forms(), Bad <- Values
         ] ++
-            [
-                {#{name => reg, Key => 1}, lists:flatten(io_lib:format(Later, [Key]))}
-             || Key <- NotYet
-            ] ++
             [
                 {#{name => reg, Key => Bad},
                     lists:flatten(io_lib:format(Number, [Key, Max(Key), Bad]))}

@@ -124,7 +124,7 @@ explain_describes_an_active_entity(Config) ->
     Check = fun(Child) ->
         wait_until(fun() -> is_map(Explain(Child)) end),
         #{member := {_, Node}, next := Next} = Found = Explain(Child),
-        ?assertMatch(#{id := Id, pid := Pid, state := running, epoch := 1, generation := 1}, Found),
+        ?assertMatch(#{id := Id, pid := Pid, state := running, epoch := 1}, Found),
         ?assertMatch(#{supervisor := S, confirmed := C} when is_atom(S) and is_boolean(C), Found),
         ?assertEqual(node(Pid), Node),
         ?assertEqual(lists:sort(Others), lists:sort([At || {_, At} <- Next]))

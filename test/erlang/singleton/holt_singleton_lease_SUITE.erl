@@ -44,7 +44,6 @@ failing_nodes_back_off(_Config) ->
     ok = call(A, fun() -> cancel_tick(Lease) end),
     ok = call(B, persistent_term, put, [is_healthy, true]),
     ok = call(B, gen_server, cast, [lease_name(B), leaving]),
-    ok = call(B, gen_server, cast, [lease_name(B), released]),
     ?assertMatch({ok, Pid} when node(Pid) =:= B, call(B, holt_singleton, await, [job, 10000])),
     ok = call(A, persistent_term, put, [is_healthy, true]),
     ok = call(B, gen_server, stop, [OnB]),

@@ -105,7 +105,7 @@ child_starts_and_ends(Config) ->
     ?assertEqual({error, not_found}, holt_supervisor:delete_child(Sup, b)),
     ?assertEqual({error, not_found}, holt_supervisor:restart_child(Sup, b)),
     ?assertMatch(
-        #{state := running, member := {Sup, _}, generation := 1, epoch := 1, restarts := 0},
+        #{state := running, member := {Sup, _}, epoch := 1, restarts := 0},
         holt_supervisor:explain(Sup, a)
     ),
     ?assertMatch(#{id := c, pid := C}, holt_supervisor:explain(Sup, C)),

@@ -134,7 +134,7 @@ child_check_run(struct map_world *world, unsigned at, unsigned id)
   struct child_world *const child = child_world_of(world);
   struct child_process *const process = &child->hosts[at].processes[id];
   struct holt_child record;
-  if (!child_get(world, at, id, &record) || !record.here || record.ended ||
+  if (!child_get(world, at, id, &record) || !record.here ||
       record.owner != world->nodes[at].actor ||
       child_number(&record) != process->number) {
     map_fail(world, "n%u does not read that it runs %u", at, id);
@@ -229,9 +229,6 @@ is_settled(const struct map_world *world, unsigned at, unsigned id)
   if (!child_get(world, at, id, &record)) {
     return child_where(world, id) == CHILD_NOBODY;
   }
-  if (record.ended) {
-    return false;
-  }
   for (unsigned i = 0; i < world->options.nodes; i++) {
     const enum child_stage stage = process_at(world, i, id)->stage;
     const bool owns =
@@ -255,14 +252,13 @@ child_waits(const struct map_world *world, char *why, size_t why_size)
     for (unsigned id = 0; id < world->options.keys && map_is_up(world, at);
          id++) {
       if (!is_settled(world, at, id)) {
-        struct holt_child record = { .ended = false };
+        struct holt_child record = {};
         const bool found = child_get(world, at, id, &record);
         (void)snprintf(why, why_size, "n%u has child %u as %s, it runs at n%d",
                        at, id,
-                       !found         ? "unknown"
-                       : record.ended ? "ended"
-                       : record.here  ? "its own"
-                                      : "another's",
+                       !found        ? "unknown"
+                       : record.here ? "its own"
+                                     : "another's",
                        child_where(world, id));
         return true;
       }
@@ -274,8 +270,7 @@ child_waits(const struct map_world *world, char *why, size_t why_size)
 static bool
 is_same(const struct holt_child *left, const struct holt_child *right)
 {
-  return left->owner == right->owner && left->generation == right->generation &&
-         left->epoch == right->epoch && left->ended == right->ended &&
+  return left->owner == right->owner && left->epoch == right->epoch &&
          left->confirmed == right->confirmed &&
          child_number(left) == child_number(right);
 }

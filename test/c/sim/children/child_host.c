@@ -149,7 +149,7 @@ process_says(struct map_world *world, unsigned at, unsigned id)
   struct child_process *const process = process_of(world, at, id);
   const struct holt_time now = map_time(world, at);
   struct holt_child before;
-  const bool begins = !child_get(world, at, id, &before) || before.ended;
+  const bool begins = !child_get(world, at, id, &before);
   uint8_t bytes[MAP_KEY_BYTES];
   uint8_t value[VALUE_BYTES];
   uint64_t seq = 0;
@@ -266,8 +266,8 @@ task_do(struct map_world *world, unsigned at, const struct holt_task *task)
   const struct holt_view view = { .key = task->child.id,
                                   .key_size = task->child.id_size };
   const unsigned id = map_key_number(&view);
-  map_trace(world, "n%u is to %s child %u (%u.%u)", at, names[task->type], id,
-            task->child.generation, task->child.epoch);
+  map_trace(world, "n%u is to %s child %u (%u)", at, names[task->type], id,
+            task->child.epoch);
   if (id >= world->options.keys) {
     map_fail(world, "n%u has a task for a child that nobody knows", at);
   } else if (task->type == HOLT_TASK_RUN) {
@@ -320,7 +320,7 @@ start_here(struct map_world *world, unsigned at, unsigned id)
   struct holt_child child;
   if (process->stage != CHILD_NONE || host_of(world, at)->weight == 0 ||
       !holt_children_has_quorum(world->nodes[at].replica) ||
-      (child_get(world, at, id, &child) && !child.ended)) {
+      child_get(world, at, id, &child)) {
     return;
   }
   child_world_of(world)->asked_ms[id] = world->now_ms;
@@ -336,8 +336,7 @@ end_here(struct map_world *world, unsigned at, unsigned id)
 {
   struct holt_child child;
   if (process_of(world, at, id)->stage != CHILD_NONE ||
-      (child_get(world, at, id, &child) && !child.ended &&
-       (child.here || !child.present))) {
+      (child_get(world, at, id, &child) && (child.here || !child.present))) {
     process_stop(world, at, id, CHILD_ENDING);
     plan(world, at);
   }

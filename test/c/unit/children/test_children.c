@@ -16,8 +16,7 @@ child_lives_and_ends(void)
   CU_ASSERT_FALSE(hosts_get(&f, 0, 7, &child));
   CU_ASSERT_EQUAL(hosts_start(&f, 0, 7), 0);
   CU_ASSERT_TRUE_FATAL(hosts_get(&f, 0, 7, &child));
-  CU_ASSERT(child.here && child.present && !child.confirmed && !child.ended);
-  CU_ASSERT_EQUAL(child.generation, 1);
+  CU_ASSERT(child.here && child.present && !child.confirmed);
   CU_ASSERT_EQUAL(child.epoch, 1);
   hosts_wait(&f, 100);
   CU_ASSERT_TRUE_FATAL(hosts_get(&f, 0, 7, &child));
