@@ -135,7 +135,8 @@ defmodule Holt.Crdt do
   holds for `delete/2` and `await_replication/2`.
 
   Once a copy of a process has lost to another, its puts and deletes of keys that it has read have
-  no effect. Until the map has met a peer, a put after a miss loses to the cluster's value.
+  no effect and are logged, unless it has read the key again since it was told to stop. Until the
+  map has met a peer, a put after a miss loses to the cluster's value.
 
   ## Examples
 
@@ -151,7 +152,9 @@ defmodule Holt.Crdt do
   @doc """
   Returns the value under `key` in the local replica, or `default`.
 
-  In the map's first 5 s, a read that would miss waits for the entries of the connected nodes.
+  In the map's first 5 s, a read that would miss waits for the entries of the connected nodes. A
+  named node also waits `:settle_ms` for nodes to connect, once. So do `count/1`, `to_map/1`,
+  `to_list/1` and `fold/3`.
 
   ## Examples
 

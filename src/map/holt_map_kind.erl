@@ -7,7 +7,7 @@
 
 -include_lib("kernel/include/logger.hrl").
 
--export([init/2, handle/2, follows/1]).
+-export([init/2, handle/2, follows/1, holds/2]).
 -export([note_start/0, started_ms/0, forget_start/1]).
 
 %% The map, and the registry whose metadata it holds, or `none'.
@@ -19,6 +19,7 @@ init(Opened, #{name := Name, meta_of := Registry} = Config) ->
         none -> note_start();
         _ -> holt_meta:note_start(Registry)
     end,
+    ok = holt_first_copy:note_start(Name),
     case holt_meta:give(Opened, Config) of
         ok -> {ok, {Name, Registry}};
         Error -> Error
@@ -47,6 +48,10 @@ log_lost_guesses(Name, Keys, Count) ->
 -spec follows(holt_options:config()) -> none | {module(), atom(), [term()]}.
 follows(#{meta_of := none}) -> none;
 follows(#{meta_of := Registry}) -> {holt_meta, members, [Registry]}.
+
+-spec holds(Map :: atom(), Condition :: atom()) -> boolean().
+holds(Name, Condition) ->
+    Condition =:= copied andalso holt_first_copy:is_complete(Name).
 
 -spec note_start() -> ok.
 note_start() ->

@@ -92,7 +92,7 @@ defmodule Holt.FromHorde.Bridge do
     # The movers work at intervals, so they never exceed this limit and take an instance down.
     limit = [strategy: :one_for_one, max_restarts: 100, max_seconds: 1]
 
-    [{Holt.Crdt, name: instance.board}] ++
+    [map(name: instance.board)] ++
       parts(instance) ++
       [subtree(:holt, {__MODULE__, :start_holt, [instance]})] ++
       if(instance.kind == :supervisor, do: [{LastStarts, instance}], else: []) ++
@@ -105,12 +105,15 @@ defmodule Holt.FromHorde.Bridge do
       ]
   end
 
+  # Most reads of these maps miss, and the application's boot must not wait for peers there.
+  defp map(options), do: {Holt.Crdt, [settle_ms: 1] ++ options}
+
   defp subtree(id, start), do: %{id: id, start: start, type: :supervisor}
 
   defp parts(%{kind: :supervisor} = instance) do
     stopper = {Agent, :start_link, [Map, :new, [], [name: instance.stopper]]}
     # An entry has more than the specification, which may have holt's default size.
-    record = {Holt.Crdt, name: instance.record, value_bytes_max: 16_777_216}
+    record = map(name: instance.record, value_bytes_max: 16_777_216)
     [record, %{id: :stopper, start: stopper}]
   end
 
