@@ -223,11 +223,6 @@ questions_take_answer(struct server *server, const struct dist_message *message)
       !term_read_uint(&reader, &number)) {
     return false;
   }
-  if (number == 0) {
-    relays_note_pids(server, message->peer,
-                     read_verdict(&reader) == VERDICT_EXPECTED);
-    return true;
-  }
   relays_note_heard(server, message->peer);
   struct catalog_entry *const entry =
     catalog_find(&server->catalog, question_key(number));
