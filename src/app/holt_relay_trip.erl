@@ -138,7 +138,7 @@ handle(finish, Trip) ->
 handle(stop, #trip{calls = Calls} = Trip) ->
     lists:foldl(fun cancel/2, Trip#trip{phase = finishing}, maps:keys(Calls));
 handle(close, #trip{phase = open} = Trip) ->
-    _ = erlang:send_after(?CLOSE_MS, self(), give_up),
+    _ = erlang:send_after(close_ms(), self(), give_up),
     {Lent, _Others} = split_lent(Trip),
     Refusing = refuse(first_unstarted(Trip), Trip#trip{phase = closing}),
     Refusing#trip{queue = Lent};
@@ -147,6 +147,13 @@ handle(give_up, #trip{confirmer = Confirmer} = Trip) when is_pid(Confirmer) ->
     Trip#trip{unconfirmed = #{}};
 handle(_Late, Trip) ->
     Trip.
+
+-spec close_ms() -> non_neg_integer().
+close_ms() ->
+    case holt_relay_target:can_deliver_casts() of
+        true -> ?CLOSE_MS;
+        false -> 0
+    end.
 
 -spec watch_worker(#trip{}) -> #trip{}.
 watch_worker(#trip{worker = none} = Trip) ->

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keeps the messages of a lane while its target's node is out of reach.
+/* Keeps the messages of a lane while its target's node is silent.
  *
  * The replicas hide the keys of such a node, so a relay elsewhere would drop
  * the messages.  They wait until the node is back or the key has a new holder.
@@ -22,54 +22,69 @@ has_message(const struct list *errands)
 }
 
 static void
-mark_lanes(struct list *lanes, const struct dist_peer *peer, enum outage outage)
+note_silence(struct lane *lane, const struct dist_peer *peer)
+{
+  /* A message by pid has no other way, and later ones must not pass it. */
+  if (!lane->has_had_key && lane->trip.relay != NULL &&
+      lane->trip.relay->peer == peer) {
+    lane->trip.is_kept = true;
+  }
+  if (lane->home != peer) {
+    return;
+  }
+  const bool is_sending = has_message(&lane->sent);
+  if ((is_sending || has_message(&lane->waiting)) &&
+      !names_are_entity_ids(lane->server, lane->instance)) {
+    assert(!is_sending || lane->trip.relay != NULL);
+    lane->is_home_silent = true;
+    lane->trip.is_kept = is_sending && lane->trip.relay->peer == peer;
+    lane_stall(lane);
+  }
+}
+
+/* Any relay will do after a disconnection, which the other nodes may not have
+ * had.  Without one, absence.c keeps the messages. */
+static void
+note_disconnection(struct lane *lane, const struct dist_peer *peer)
+{
+  if (lane->home == peer) {
+    lane->home = NULL;
+    lane->is_home_silent = false;
+  }
+  absence_peer_down(lane, peer);
+}
+
+typedef void (*note_fn)(struct lane *lane, const struct dist_peer *peer);
+
+static void
+note_in_lanes(struct list *lanes, const struct dist_peer *peer, note_fn note)
 {
   list_each(link, lanes)
   {
-    struct lane *const lane = list_thing(link, struct lane, link);
-    /* A message by pid has no other way, and later ones must not pass it. */
-    if (outage == OUTAGE_SILENT && !lane->has_had_key &&
-        lane->trip.relay != NULL && lane->trip.relay->peer == peer) {
-      lane->trip.is_kept = true;
-    }
-    if (lane->home != peer) {
-      continue;
-    }
-    const bool is_sending = has_message(&lane->sent);
-    if (outage == OUTAGE_DISCONNECTED) {
-      lane->home = NULL;
-      lane->outage = outage;
-      lane->outage_ms = uv_now(lane->server->config.loop);
-    } else if ((is_sending || has_message(&lane->waiting)) &&
-               !names_are_entity_ids(lane->server, lane->instance)) {
-      assert(!is_sending || lane->trip.relay != NULL);
-      lane->outage = outage;
-      lane->trip.is_kept = is_sending && lane->trip.relay->peer == peer;
-      lane_stall(lane);
-    }
+    note(list_thing(link, struct lane, link), peer);
   }
 }
 
 static void
-mark(struct server *server, const struct dist_peer *peer, enum outage outage)
+note_in_all(struct server *server, const struct dist_peer *peer, note_fn note)
 {
   list_each(link, &server->programs)
   {
-    mark_lanes(&list_thing(link, struct program, link)->lanes, peer, outage);
+    note_in_lanes(&list_thing(link, struct program, link)->lanes, peer, note);
   }
-  mark_lanes(&server->orphans, peer, outage);
+  note_in_lanes(&server->orphans, peer, note);
 }
 
 void
 outages_peer_silent(struct server *server, const struct dist_peer *peer)
 {
-  mark(server, peer, OUTAGE_SILENT);
+  note_in_all(server, peer, note_silence);
 }
 
 void
 outages_peer_down(struct server *server, const struct dist_peer *peer)
 {
-  mark(server, peer, OUTAGE_DISCONNECTED);
+  note_in_all(server, peer, note_disconnection);
 }
 
 struct search {
@@ -77,10 +92,8 @@ struct search {
   bool is_found;
 };
 
-/* Any relay will do after a disconnection, which the other nodes may not have
- * had.  It is also how each node of a deploy ends. */
 static void
-find_way(void *user, const struct holt_actor_info *actor)
+find_home(void *user, const struct holt_actor_info *actor)
 {
   struct search *const search = user;
   const struct lane *const lane = search->lane;
@@ -90,41 +103,27 @@ find_way(void *user, const struct holt_actor_info *actor)
                           actor->member.node_size)
       : NULL;
   search->is_found |=
-    peer != NULL && dist_peer_is_beam(peer) &&
-    (lane->outage == OUTAGE_DISCONNECTED || peer == lane->home);
+    peer != NULL && dist_peer_is_beam(peer) && peer == lane->home;
 }
 
 bool
 outage_lasts(struct lane *lane)
 {
-  struct search search = { .lane = lane };
-  if (lane->outage == OUTAGE_DISCONNECTED &&
-      uv_now(lane->server->config.loop) - lane->outage_ms > MESSAGE_MS) {
-    lane->outage = OUTAGE_NONE;
+  if (lane->is_home_silent) {
+    struct search search = { .lane = lane };
+    holt_replica_actors(instance_replica(lane->instance), find_home, &search);
+    lane->is_home_silent = !search.is_found;
   }
-  if (lane->outage == OUTAGE_NONE) {
-    return false;
-  }
-  holt_replica_actors(instance_replica(lane->instance), find_way, &search);
-  if (search.is_found && lane->outage == OUTAGE_SILENT) {
-    lane->outage = OUTAGE_NONE;
-  }
-  return !search.is_found;
+  return lane->is_home_silent;
 }
 
-/* A request that is not accepted yet learns of a disconnection at once. */
+/* The daemon may show the key for longer than the other nodes do. */
 bool
 outage_holds(struct errand *errand, const struct choice *choice)
 {
   struct lane *const lane = errand->lane;
-  if (!outage_lasts(lane) || errand->instance == NULL) {
-    return false;
-  }
-  if (lane->outage == OUTAGE_DISCONNECTED) {
-    return errand->request.id == 0;
-  }
-  /* The daemon may show the key for longer than the other nodes do. */
-  return !choice->is_known || choice->holder == lane->home;
+  return outage_lasts(lane) && errand->instance != NULL &&
+         (!choice->is_known || choice->holder == lane->home);
 }
 
 void
@@ -141,5 +140,5 @@ outage_note_holder(struct lane *lane, struct instance *instance,
   }
   lane->home = peer;
   lane->instance = instance;
-  lane->outage = OUTAGE_NONE;
+  lane->is_home_silent = false;
 }

@@ -179,6 +179,14 @@ question_verdict(struct errand *errand)
   return VERDICT_NOT_READY;
 }
 
+void
+question_forget(struct errand *errand)
+{
+  list_remove(&errand->question.entry.link);
+  errand->question.verdict = VERDICT_OPEN;
+  errand->is_surplus = false;
+}
+
 /* A denial holds until the errand is taken, and so through the starts that fail
  * in between.  Any other answer may change, since a move can end in a crash. */
 bool

@@ -158,6 +158,7 @@ server_message(struct server *server, const struct dist_message *message)
   } else if (message->id != SERVER_PUBLISHER ||
              !(trips_take_report(server, message) ||
                trips_take_waiting(server, message) ||
+               returns_take_casts(server, message) ||
                questions_take_answer(server, message) ||
                relay_take_answer(server, message))) {
     route_deliver(server, message->id, message->payload);

@@ -102,6 +102,7 @@ hold(struct server *server, uint32_t program, const struct request *request)
                               : NULL;
   if (lane == NULL || !lane->has_had_message ||
       (lane->trip.relay != NULL && lane->trip.is_waiting) ||
+      lane->absence != ABSENCE_NONE ||
       (lane->instance != NULL &&
        names_are_entity_ids(server, lane->instance)) ||
       !lane_add(lane, request)) {

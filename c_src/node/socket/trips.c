@@ -107,6 +107,7 @@ begin(struct lane *lane, struct relay *relay, uint64_t number)
 {
   lane->server->last_trip = number;
   lane->trip = (struct trip){ .relay = relay };
+  lane->last_node = relay->peer;
   catalog_add(&lane->server->catalog, &lane->trip.entry, trip_key(number));
   list_add(&relay->trips, &lane->trip.link);
 }
@@ -178,14 +179,17 @@ end(struct lane *lane)
   lane->trip.relay = NULL;
 }
 
-/* Returns whether the daemon repeats a refused errand. */
+/* Returns whether the daemon repeats a refused errand.  A cast to an entity may
+ * have waited for room for any time, which does not count against it. */
 static bool
 reclaim(const struct errand *errand)
 {
   const struct lane *const lane = errand->lane;
   const uint32_t id = errand->request.id;
   if (errand->request.op == SOCKET_SEND) {
-    return time_left(errand) > 0;
+    return time_left(errand) > 0 ||
+           (errand->instance != NULL &&
+            names_are_entity_ids(lane->server, errand->instance));
   }
   const bool is_open =
     lane->program != NULL && ties_withdraw(lane->program, id, number_of(lane));
@@ -205,6 +209,10 @@ take_back(struct lane *lane, uint64_t first)
     struct errand *const errand = errand_at(lane->sent.previous);
     if (reclaim(errand)) {
       errand_wait(errand, lane->waiting.next);
+      if (errand->request.op == SOCKET_SEND && errand->instance != NULL) {
+        question_forget(errand);
+        absence_suspect(lane);
+      }
     } else {
       expired += errand->request.op == SOCKET_SEND ? 1 : 0;
       errand_free(errand);
