@@ -19,8 +19,9 @@
 %% announce that a failure is over.  `wait': do so when the closed gate or the target has changed.
 %% `rest': do so after this time, unless the courier is woken (holt_backlog:topic/2).
 %% `await', from absent/4: do so when the target or one of these topics has changed.
+%% `amended', for a courier: the outcome is unknown, and its batch is to be repeated in this form.
 -type step() ::
-    {done, result()}
+    {done, result() | {amended, Messages :: [term(), ...]}}
     | {send, pid(), Request :: term()}
     | {again | pause | wait, Request :: term()}
     | {rest, Ms :: pos_integer(), Request :: term()}

@@ -6,8 +6,8 @@
 %% The VM kills the process when a garbage collection needs more than the limit, for the old and the
 %% new heap together.  Only the user's code is to reach it, so holt keeps two things from counting:
 %% the messages that wait, and the earlier values that an entity holds while their saves are under
-%% way.  The VM's report would not name the entity or the option, so {@link holt_writer} logs the
-%% kill instead.
+%% way.  The VM's report names neither the entity nor the option, so {@link holt_writer} logs the
+%% kill.  That of an entity is on all the same, for {@link holt_heap_kills}.
 -module(holt_entity_heap).
 
 -export([entity_options/1, task_options/1, is_crowded/1, uncounted/1]).
@@ -27,20 +27,20 @@
 %% @doc Returns the spawn options of an entity.
 -spec entity_options(config() | holt_nif:invalid()) -> [option()].
 entity_options({invalid, _}) -> [];
-entity_options(Config) -> options(words(Config)).
+entity_options(Config) -> options(words(Config), true).
 
 %% @doc Returns the spawn options of a task.  The default limit suits a state, and not an export.
 -spec task_options(config()) -> [option()].
 task_options(#{rarely_read := #{max_heap_bytes := default}}) -> [];
-task_options(Config) -> options(words(Config)).
+task_options(Config) -> options(words(Config), false).
 
--spec options(Words :: pos_integer() | infinity) -> [option()].
-options(infinity) ->
+-spec options(Words :: pos_integer() | infinity, IsReported :: boolean()) -> [option()].
+options(infinity, _IsReported) ->
     [];
-options(Words) ->
+options(Words, IsReported) ->
     case erlang:system_info(max_heap_size) of
         #{size := 0} ->
-            Limit = #{size => Words, kill => true, error_logger => false},
+            Limit = #{size => Words, kill => true, error_logger => IsReported},
             [{max_heap_size, Limit}, {message_queue_data, off_heap}];
         _SetForTheVm ->
             [{message_queue_data, off_heap}]

@@ -20,6 +20,9 @@ all() ->
     [
         limit_follows_the_options,
         runaway_alarm_kills_only_its_entity,
+        runaway_cast_runs_once,
+        cast_is_repeated_after_another_kill,
+        casts_around_a_runaway_one_arrive,
         waiting_messages_do_not_count,
         unsaved_values_do_not_count,
         large_heap_is_logged_once,
@@ -61,6 +64,65 @@ runaway_alarm_kills_only_its_entity(_Config) ->
     ?assertMatch([#{receiver := {?E, a}}], holt_entity:stuck(?E)),
     ?assertEqual(Other, ask(b, fun erlang:self/0)),
     await_line(Log, "entity .*holt_ct_entity :?a was killed.* max_heap_bytes").
+
+%% The VM's report is below this log level.
+runaway_cast_runs_once(_Config) ->
+    #{level := Level} = logger:get_primary_config(),
+    ok = logger:set_primary_config(level, none),
+    start(?SMALL),
+    Runs = counters:new(1, []),
+    try
+        ok = holt_entity:cast(?E, a, runaway(Runs)),
+        ?assertEqual(#{}, call(a, get)),
+        ?assertEqual(1, counters:get(Runs, 1))
+    after
+        logger:set_primary_config(level, Level)
+    end.
+
+cast_is_repeated_after_another_kill(_Config) ->
+    start(?SMALL),
+    Me = self(),
+    ok = holt_entity:cast(?E, a, fun(State) ->
+        Me ! {handling, self()},
+        receive go -> {noreply, State#{n => 1}} end
+    end),
+    receive {handling, First} -> exit(First, kill) end,
+    receive {handling, Second} -> Second ! go end,
+    ?assertEqual(#{n => 1}, call(a, get)).
+
+%% They share a batch, and the first one's save is under way at the first kill.
+casts_around_a_runaway_one_arrive(_Config) ->
+    Log = record_log(),
+    start(?SMALL),
+    Runs = counters:new(1, []),
+    Pid = ask(a, fun erlang:self/0),
+    true = erlang:suspend_process(Pid),
+    ok = holt_entity:cast(?E, a, fun(State) -> {noreply, State} end),
+    Gate = atomics:new(1, []),
+    Gated = fun(State) ->
+        wait_until(fun() -> atomics:get(Gate, 1) =:= 1 end),
+        (runaway(Runs))(State)
+    end,
+    Casts = [{add, first}, Gated, {add, second}, runaway(Runs), {add, third}],
+    [ok = holt_entity:cast(?E, a, Cast) || Cast <- Casts],
+    holt_ct_writer:hold(),
+    Monitor = monitor(process, Pid),
+    true = erlang:resume_process(Pid),
+    Write = holt_ct_writer:held(),
+    ok = holt_ct_postgres:fault(none),
+    ok = atomics:put(Gate, 1, 1),
+    %% On a busy machine the batch may end after its first cast.
+    receive {'DOWN', Monitor, _, _, killed} -> ok after 5000 -> ok end,
+    Write ! io_error,
+    ?assertEqual(#{first => 1, second => 1, third => 1}, call(a, get)),
+    ?assertEqual(2, counters:get(Runs, 1)),
+    await_line(Log, "entity .*holt_ct_entity :?a: gave up delivering 1 casts.* max_heap_bytes").
+
+runaway(Runs) ->
+    fun(State) ->
+        ok = counters:add(Runs, 1, 1),
+        {noreply, State#{n => grow()}}
+    end.
 
 %% They take ten times the limit, which is the entity's own.
 waiting_messages_do_not_count(_Config) ->
@@ -119,7 +181,7 @@ task_has_only_a_given_limit(_Config) ->
     ?assertEqual({error, {crashed, killed}}, Outcome(b, grow)),
     await_line(Log, "its task .* max_heap_bytes").
 
-%% An empty list takes one byte in the store, and 16 as an element.  A crash searches the state.
+%% An empty list takes one byte in the store, and 16 as an element.
 largest_state_fits(_Config) ->
     start(#{store => {holt_store_map, #{}}}),
     Shapes = [

@@ -210,18 +210,26 @@ settle(Ref, Outcome) ->
 judge({ok, Reply, Copy}, Copy, #call{request = #request{ticket = Ticket}, then = Then} = Call) ->
     Ticket =:= none orelse is_unsure(Call) orelse holt_sim_entity:post(Copy, {received, Ticket}),
     Then({ok, Reply});
-judge(Failure, _Copy, #call{request = Request, history = Before, then = Then} = Sent) ->
+judge(Failure, Copy, #call{request = Request, history = Before, then = Then} = Sent) ->
     Ms = holt_sim:now() - Sent#call.sent_ms,
     holt_sim_waiting:attempt_failed(Request, Failure, Ms),
     IsAlive = holt_cast_delivery:is_sign_of_life(outcome(Failure), Ms),
     Call = Sent#call{has_seen_life = Sent#call.has_seen_life orelse IsAlive},
     #request{operation = Operation, ticket = Ticket} = Request,
-    case holt_entity_retry:judge(Failure, Operation, Ticket, Before) of
+    case is_amended(Failure, Copy, Request) orelse
+        holt_entity_retry:judge(Failure, Operation, Ticket, Before)
+    of
+        true -> Then({amended, element(2, Operation)});
         {done, Result} -> Then(Result);
         {pause, History} -> pause(Call#call{history = History});
         {not_started, History} -> pause(Call#call{history = History});
         {_AtOnce, History} -> attempt(Call#call{history = History})
     end.
+
+%% Half of the kills end the courier, as one for the heap limit does.  The messages get no mark, so
+%% the rules still expect each of them once.
+is_amended(Failure, Copy, #request{origin = Origin}) ->
+    Failure =:= {exit, killed} andalso Origin =:= cast andalso erlang:phash2(Copy, 2) =:= 0.
 
 outcome({error, _} = Refusal) -> {ok, Refusal};
 outcome(Exit) -> Exit.
