@@ -6,15 +6,16 @@
 %% The row `{{Target, Sender}, From, To}' has the range of the numbers of a sender's queued casts.
 %% The row `{{{name, Registry, Key}, all}, From, To}' has that of all casts to a named process.
 %% The row `{{Target, failed_start}, Failure}' lasts as long as the courier that has met it.
+%% The row `{{Target, last_try}}' lasts as long as its queue.
 -module(holt_backlog).
 
 %% For senders and couriers
 -export([note_use/0, is_unused/0, standing/2, topic/2, await_queued/2]).
 -export([has_casts/1, await_casts/2, is_full/1, room_topic/1, progress/1, empty_topic/1]).
--export([failed_start/1, failure_topic/1]).
+-export([failed_start/1, failure_topic/1, only_failing/1, is_last_try/1, end_rest/2]).
 %% For the server
 -export([new_table/0, queued/3, left/2, recall_ended/2, recall/2, set_full/2, count/3]).
--export([set_failed_start/2]).
+-export([set_failed_start/2, count_failing/3, set_last_try/2]).
 
 -export_type([failure/0]).
 
@@ -120,10 +121,22 @@ room_topic(Scope) ->
 -spec progress(Instance :: atom()) -> non_neg_integer() | empty.
 progress(Instance) ->
     case lookup(Instance) of
-        [{_, _Queues, Delivered}] -> Delivered;
+        [{_, _Queues, Delivered, _Failing}] -> Delivered;
         [] -> empty
     end.
 
+%% @doc Returns the instances of the queues to an instance or kind, if all of their targets fail to
+%% start.
+-spec only_failing(InstanceOrKind :: atom()) -> {true, [{Kind :: module(), atom()}]} | false.
+only_failing(Scope) ->
+    case lookup(Scope) of
+        [{_, Queues, _Delivered, Failing}] ->
+            lists:sum(maps:values(Failing)) =:= Queues andalso {true, maps:keys(Failing)};
+        [] ->
+            {true, []}
+    end.
+
+%% @doc Returns the topic that changes when no queue is left, or only failing ones.
 -spec empty_topic(Instance :: atom()) -> holt_wait:topic().
 empty_topic(Instance) ->
     {?MODULE, Instance}.
@@ -139,6 +152,16 @@ failed_start(Target) ->
 -spec failure_topic(holt_target:target()) -> holt_wait:topic().
 failure_topic(Target) ->
     {?MODULE, {Target, failed_start}}.
+
+%% @doc Returns whether the casts to a target that has failed to start get only one more try.
+-spec is_last_try(holt_target:target()) -> boolean().
+is_last_try(Target) ->
+    lookup({Target, last_try}) =/= [].
+
+%% @doc Has a courier that pauses after a failed start try again now.
+-spec end_rest(holt_target:target(), Courier :: pid() | none) -> ok.
+end_rest(Target, Courier) ->
+    holt_wait:wake(?MODULE, {Target, Courier}).
 
 %% The table ends with the application.
 -spec lookup(Key :: term()) -> [tuple()].
@@ -207,12 +230,41 @@ set_failed_start(Target, Failure) ->
     true = ets:insert(?MODULE, {{Target, failed_start}, Failure}),
     holt_wait:wake(?MODULE, {Target, failed_start}).
 
+-spec set_last_try(holt_target:target(), boolean()) -> ok.
+set_last_try(Target, true) ->
+    true = ets:insert(?MODULE, {{Target, last_try}}),
+    ok;
+set_last_try(Target, false) ->
+    true = ets:delete(?MODULE, {Target, last_try}),
+    ok.
+
 %% @doc Adds to the number of an instance's queues, and of its delivered casts.
 -spec count(Instance :: atom(), Queues :: -1..1, Delivered :: non_neg_integer()) -> ok.
 count(Instance, Queues, Delivered) ->
-    case ets:update_counter(?MODULE, Instance, [{2, Queues}, {3, Delivered}], {Instance, 0, 0}) of
+    New = {Instance, 0, 0, #{}},
+    case ets:update_counter(?MODULE, Instance, [{2, Queues}, {3, Delivered}], New) of
         [0, _] -> delete(Instance);
+        _ when Queues < 0 -> wake_if_only_failing(Instance);
         _ -> ok
+    end.
+
+%% @doc Adds to the number of those queues whose targets, of this instance, fail to start.
+-spec count_failing(InstanceOrKind :: atom(), {Kind :: module(), atom()}, Queues :: -1 | 1) -> ok.
+count_failing(Scope, Instance, Queues) ->
+    Before = ets:lookup_element(?MODULE, Scope, 4),
+    Failing =
+        case maps:get(Instance, Before, 0) + Queues of
+            0 -> maps:remove(Instance, Before);
+            Count -> Before#{Instance => Count}
+        end,
+    true = ets:update_element(?MODULE, Scope, {4, Failing}),
+    wake_if_only_failing(Scope).
+
+-spec wake_if_only_failing(InstanceOrKind :: atom()) -> ok.
+wake_if_only_failing(Scope) ->
+    case only_failing(Scope) of
+        {true, _Instances} -> holt_wait:wake(?MODULE, Scope);
+        false -> ok
     end.
 
 -spec delete(Key :: term()) -> ok.

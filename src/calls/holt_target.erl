@@ -71,5 +71,11 @@
 -callback dropped_in_stop([{Address :: term(), Count :: pos_integer()}, ...], Why :: term()) -> ok.
 %% The nodes that take a stopping node's casts if no other runs the instance.
 -callback successors(Address :: term()) -> [node()].
+%% For a target that reports failed starts: returns whether another node runs the instance.
+-callback has_peers(Instance :: atom()) -> boolean().
+%% For a target that acknowledges casts: returns whether it belongs to a test's sandbox.
+-callback is_of_test(Address :: term()) -> boolean().
 
--optional_callbacks([is_outage/2, behind/3, dropped_in_stop/2, successors/1]).
+-optional_callbacks([
+    is_outage/2, behind/3, dropped_in_stop/2, successors/1, has_peers/1, is_of_test/1
+]).

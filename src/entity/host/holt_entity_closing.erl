@@ -122,7 +122,7 @@ passivate(#{name := Type}, Passivate) ->
 -spec counts_from(module(), BeganMs :: integer(), FirstMs :: integer()) -> integer().
 counts_from(Type, Began, First) ->
     AfterCasts = Began + holt_outbox:patience_ms(),
-    case holt_backlog:progress(Type) of
-        empty -> min(First, AfterCasts);
-        _ -> AfterCasts
+    case holt_outbox:is_awaited(Type) of
+        false -> min(First, AfterCasts);
+        true -> AfterCasts
     end.

@@ -44,7 +44,8 @@ await_effects(Entity, Owner, Stamp) ->
     ok = await_idle(Entity, Deadline),
     await(Owner, Stamp, tried, Deadline).
 
-%% @doc Waits until all casts of a test, and those that they lead to, are applied.
+%% @doc Waits until all casts of a test, and those that they lead to, are applied.  An ordinary
+%% cast whose receiver fails to start gets one more try.
 -spec await_casts(Owner :: pid(), Ms :: non_neg_integer()) -> ok | {error, timeout}.
 await_casts(Owner, Ms) ->
     await(Owner, 0, applied, holt_deadline:new(Ms)).
@@ -129,8 +130,12 @@ await_queue(Goal, Sender, Receiver, Ms) ->
     Arguments = [Sender, Receiver, Ms],
     try
         case Goal of
-            tried -> erpc:call(node(Sender), holt_entity_delivery, await_tried, Arguments);
-            applied -> erpc:call(node(Sender), holt_entity_delivery, await_unsaved, Arguments)
+            tried ->
+                erpc:call(node(Sender), holt_entity_delivery, await_tried, Arguments);
+            applied ->
+                Target = {holt_target_entity, Receiver},
+                ok = erpc:call(node(Sender), holt_outbox, last_try, [Target]),
+                erpc:call(node(Sender), holt_entity_delivery, await_unsaved, Arguments)
         end
     catch
         error:_ -> ok

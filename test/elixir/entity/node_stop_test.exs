@@ -16,6 +16,22 @@ defmodule Holt.NodeStopTest do
     %{a: a, b: b, book: book, cluster: cluster}
   end
 
+  test "casts to an entity that fails to start go to the peer without a wait", context do
+    %{a: a, b: b, book: book} = context
+    boot([a, b], [Brake, Second, First], [First, Second])
+    for type <- [First, Second], do: :ok = Test.call(a, type, :cast, [:flaky, :note])
+    Test.call(a, Stopping, :note_returns, [[{:holt_outbox, :await_empty, 2}]])
+
+    stop(a)
+    brake = held(book, :brake)
+    Lab.await(fn -> length(returns(book, :await_empty)) >= 2 end)
+    assert Enum.uniq(returns(book, :await_empty)) == [:empty]
+    go(brake)
+    Lab.await(fn -> not Lab.running?(a) end)
+    Lab.set(b, :flaky, :up)
+    Lab.await(fn -> Enum.count(Lab.notes(book), &(&1 == {:cast, b})) == 2 end)
+  end
+
   test "types leave while an earlier one waits, and return if the peer goes", context do
     %{a: a, b: b, book: book} = context
     boot([a, b], [Second, {First, handoff_ms: 120_000}], [First, Second])

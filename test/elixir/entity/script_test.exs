@@ -22,6 +22,9 @@ defmodule Holt.ScriptTest do
     true = Node.connect(#{inspect(host)})
     #{start()}
     :ok = Holt.Cluster.await_ready(:holt_default, members: 1, timeout: 60_000)
+    Holt.Entity.cast(:#{@counter}, {:crashes, :in_init}, {:add, :n})
+    is_left_to_peer = fn -> not :holt_outbox.is_awaited(:holt_target_entity) end
+    :holt_test.wait_until(is_left_to_peer, System.monotonic_time(:millisecond) + 30_000)
     for _ <- 1..200, do: Holt.cast(:named, {:add, :n})
     cast.(1..100)
     """)
@@ -29,6 +32,10 @@ defmodule Holt.ScriptTest do
     states = Lab.all(host, {Holt.Entity, :call}, for(id <- 1..200, do: [@counter, id, :get]))
     assert Enum.frequencies(states) == %{%{n: 1} => 200}
     assert Test.call(host, Holt, :call, [:named, :ops]) == %{n: 200}
+    inherited = Test.call(host, :holt_outbox, :longest, [:holt_target_entity, 5])
+    assert inherited == [{{@counter, {:crashes, :in_init}}, 1}]
+    :ok = Test.call(host, Supervisor, :terminate_child, [:holt_sup, :holt_outbox])
+    {:ok, _} = Test.call(host, Supervisor, :restart_child, [:holt_sup, :holt_outbox])
   end
 
   @tag :extended

@@ -4,6 +4,7 @@ for type <- [Lab.Stopping.First, Lab.Stopping.Second, Lab.Stopping.Third] do
     @moduledoc "An entity that can be kept busy, and tells its node's book when it terminates."
     use Holt.Entity, distribution: :local
 
+    def init(:flaky), do: {:ok, Application.fetch_env!(:lab, :flaky)}
     def init(id), do: {:ok, id}
 
     def handle_call(:node, _from, id), do: {:reply, node(), id}
@@ -20,6 +21,8 @@ for type <- [Lab.Stopping.First, Lab.Stopping.Second, Lab.Stopping.Third] do
     end
 
     def handle_cast(:hold, id), do: Lab.Stopping.hold({__MODULE__, id}) && {:noreply, id}
+
+    def handle_cast(:note, id), do: Lab.Stopping.note({:cast, node()}) && {:noreply, id}
 
     def handle_cast(:cast_again, id) do
       {_pid, monitor} = spawn_monitor(Holt.Entity, :cast, [__MODULE__, id, :cast_again])

@@ -18,6 +18,9 @@ all() ->
         call_behind_stored_casts_gets_the_failure,
         casts_to_a_refused_id_are_logged,
         sandbox_takes_a_failed_start_as_tried,
+        sandbox_gives_a_failing_start_one_more_try,
+        stop_of_a_sandbox_gives_one_more_try,
+        lone_stop_waits_for_a_failing_start,
         call_after_a_cast_fails,
         too_large_cast_waits_for_its_callback,
         deep_id_is_refused_everywhere
@@ -105,10 +108,47 @@ sandbox_takes_a_failed_start_as_tried(_Config) ->
     set_fault(crash),
     cast(a, {add, 1}),
     ?assertEqual(ok, holt_entity:advance(?MODULE, 1)),
-    ?assertEqual({error, timeout}, holt_entity:await_casts(?MODULE, 20)),
     set_fault(none),
     ok = holt_entity:await_casts(?MODULE, 30000),
     ?assertEqual({ok, [1]}, holt_entity:peek(?MODULE, a)).
+
+sandbox_gives_a_failing_start_one_more_try(_Config) ->
+    start(#{sandbox => true}),
+    set_fault({report, self()}),
+    [cast(a, {add, N}) || N <- [1, 2]],
+    ?assertEqual(ok, holt_entity:await_casts(?MODULE, 30000)),
+    await_log("gave up delivering 2 casts"),
+    ?assertMatch([_, _], starts()),
+    set_fault(none),
+    ?assertEqual([], call(a, get)).
+
+stop_of_a_sandbox_gives_one_more_try(_Config) ->
+    start(#{sandbox => true}),
+    set_fault({report, self()}),
+    cast(a, {add, 1}),
+    restart(#{sandbox => true}),
+    ?assertEqual([], holt_outbox:longest(holt_target_entity, 1)),
+    ?assertMatch([_, _], starts()),
+    await_log("gave up delivering 1 casts").
+
+lone_stop_waits_for_a_failing_start(_Config) ->
+    start(#{}),
+    Starts = counters:new(1, []),
+    set_fault({twice, Starts}),
+    cast(a, {add, 1}),
+    ok = gen_server:stop(persistent_term:get({?MODULE, type})),
+    ?assertEqual(3, counters:get(Starts, 1)),
+    start(#{}).
+
+restart(Options) ->
+    ok = gen_server:stop(persistent_term:get({?MODULE, type})),
+    start(Options).
+
+starts() ->
+    receive
+        {started, Ms} -> [Ms | starts()]
+    after 0 -> []
+    end.
 
 call_after_a_cast_fails(_Config) ->
     start(#{}),
@@ -214,8 +254,14 @@ unless_faulty(Result) ->
         none -> Result;
         crash -> exit(down);
         {report, Test} -> exit(Test ! {started, erlang:monotonic_time(millisecond)});
+        {twice, Starts} -> fail_twice(Starts, Result);
         Other -> Other
     end.
+
+fail_twice(Starts, Result) ->
+    ok = counters:add(Starts, 1, 1),
+    counters:get(Starts, 1) > 2 orelse exit(down),
+    Result.
 
 handle_call(get, _From, State) -> {reply, State, State};
 handle_call({add, N}, _From, State) -> {reply, ok, [N | State]};
