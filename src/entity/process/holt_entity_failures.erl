@@ -22,11 +22,16 @@ new_table() ->
     ?MODULE = ets:new(?MODULE, [named_table, public]),
     ok.
 
-%% @doc Records a failure that `format_status/1' has redacted.
+%% @doc Records a failure that {@link holt_entity_redaction} has redacted.
 -spec note(module(), Id :: term(), Why :: term()) -> ok.
 note(Type, Id, Why) ->
     Order = erlang:unique_integer([monotonic]),
-    Entry = {{Type, Id}, Order, os:system_time(millisecond), encode(without_state(Why))},
+    Shown =
+        case holt_entity_code:is_defined(Type, format_status, 1) of
+            true -> without_state(Why);
+            false -> Why
+        end,
+    Entry = {{Type, Id}, Order, os:system_time(millisecond), encode(Shown)},
     try
         true = ets:insert(?MODULE, Entry),
         trim(ets:info(?MODULE, size))
@@ -62,7 +67,8 @@ last(Entity) ->
     end.
 
 %% Returns a failure without the places where a state gets into it by accident: arguments, a
-%% callback's result, maps, and a value that did not match.  It needs no `format_status/1'.
+%% callback's result, maps, and a value that did not match.  A `format_status/1' that hides nothing
+%% has left them in.
 -spec without_state(term()) -> term().
 without_state({bad_return, Callback, Value}) ->
     {bad_return, Callback, quoted(Value)};

@@ -91,7 +91,7 @@ arguments(_Encoded) -> [].
 %% an exception may quote them, and so may a state that was built from them.
 -spec without_arguments(Reason :: term(), Arguments :: [term()]) -> term().
 without_arguments(Reason, Arguments) ->
-    Strings = lists:foldl(fun strings/2, [], Arguments),
+    Strings = holt_term_scan:fold(fun add_string/2, [], list_to_tuple(Arguments)),
     Whole = [Term || Term <- Arguments, is_list(Term) orelse is_map(Term)],
     Parts = [Text || Text <- Strings, is_binary(Text), byte_size(Text) >= ?PART_BYTES_MIN],
     Hidden = maps:without([[], #{}, <<>>], maps:from_keys(Whole ++ Strings, [])),
@@ -105,24 +105,10 @@ parts(Strings) ->
     Heads = binary:compile_pattern([binary:part(Text, 0, ?PART_BYTES_MIN) || Text <- Strings]),
     {Heads, lists:sort(fun(A, B) -> byte_size(A) >= byte_size(B) end, Strings)}.
 
--spec strings(term(), Found) -> Found when Found :: [binary() | string()].
-strings(Text, Found) when is_binary(Text) ->
-    [Text | Found];
-strings([_ | _] = List, Found) ->
-    case io_lib:printable_latin1_list(List) of
-        true -> [List, list_to_binary(List) | Found];
-        false -> strings_in(List, Found)
-    end;
-strings(Tuple, Found) when is_tuple(Tuple) ->
-    lists:foldl(fun strings/2, Found, tuple_to_list(Tuple));
-strings(Map, Found) when is_map(Map) ->
-    lists:foldl(fun strings/2, Found, maps:values(Map));
-strings(_Other, Found) ->
-    Found.
-
--spec strings_in(List :: term(), Found) -> Found when Found :: [binary() | string()].
-strings_in([Head | Tail], Found) -> strings_in(Tail, strings(Head, Found));
-strings_in(End, Found) -> strings(End, Found).
+-spec add_string(holt_term_scan:part(), Found) -> Found when Found :: [binary() | string()].
+add_string({leaf, Text}, Found) when is_binary(Text) -> [Text | Found];
+add_string({string, List}, Found) -> [List, list_to_binary(List) | Found];
+add_string(_Other, Found) -> Found.
 
 %% A stack frame and an exception's message keep their types, which formatters rely on.
 -spec hide(term(), secrets()) -> term().
@@ -139,20 +125,13 @@ hide({Module, Function, Arguments, Location}, Secrets) when
     is_atom(Module), is_atom(Function), is_list(Arguments), is_list(Location)
 ->
     {Module, Function, hide_each(Arguments, Secrets), hide_each(Location, Secrets)};
-hide(List, Secrets) when is_list(List) ->
-    hide_each(List, Secrets);
-hide(Tuple, Secrets) when is_tuple(Tuple) ->
-    list_to_tuple(hide_each(tuple_to_list(Tuple), Secrets));
-hide(Map, Secrets) when is_map(Map) ->
-    maps:map(fun(_Key, Value) -> hide(Value, Secrets) end, Map);
-hide(Other, _Secrets) ->
-    Other.
+hide(Other, Secrets) ->
+    hide_each(Other, Secrets).
 
 -spec hide_part(Part :: binary(), Text :: binary()) -> binary().
 hide_part(Part, Text) when byte_size(Part) > byte_size(Text) -> Text;
 hide_part(Part, Text) -> binary:replace(Text, Part, <<"(hidden)">>, [global]).
 
 -spec hide_each(term(), secrets()) -> term().
-hide_each([Head | Tail], Secrets) -> [hide(Head, Secrets) | hide_each(Tail, Secrets)];
-hide_each([], _Secrets) -> [];
-hide_each(ImproperTail, Secrets) -> hide(ImproperTail, Secrets).
+hide_each(Term, Secrets) ->
+    holt_term_scan:map(fun(Part) -> hide(Part, Secrets) end, Term).
