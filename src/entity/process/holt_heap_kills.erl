@@ -28,7 +28,9 @@
 -include("../core/holt_entity.hrl").
 
 -define(LOGGER_MS, 5000).
--define(ASK_MS, (?LOGGER_MS + 1000)).
+%% Any other kill in the handler of a cast delays its repeat by this time.
+-define(REPORT_MS, 1000).
+-define(ASK_MS, (?REPORT_MS + ?LOGGER_MS + 1000)).
 %% The row of an entity that has exited waits so long for its courier.
 -define(KEEP_MS, 60000).
 
@@ -52,7 +54,7 @@ new_table() ->
     ok.
 
 %% @doc Has the system logger pass on the VM's reports, unless it does.  On the return it has read
-%% those that were sent before.
+%% those that it had got before.
 -spec watch() -> ok.
 watch() ->
     try
@@ -122,13 +124,25 @@ mark(Pid, Ticket, Messages) ->
     end.
 
 %% @private
-%% The VM sends its report before the exit, but the system logger may not have read it yet.
+%% The report may come after the exit, since a thread of the VM delivers it, and nothing tells when
+%% that has caught up.  The system logger may then have other messages to read first.
 -spec fatal_cast(Killed :: pid()) -> holt_cast_ticket:position() | none.
 fatal_cast(Pid) ->
-    _ = in_table(member, [Pid], false) andalso watch(),
+    Look = fun() -> look(Pid, again) end,
+    case holt_deadline:poll(Look, holt_deadline:new(?REPORT_MS), unreported) of
+        unreported ->
+            ok = watch(),
+            look(Pid, none);
+        PositionOrNone ->
+            PositionOrNone
+    end.
+
+-spec look(Killed :: pid(), IfUnreported) -> holt_cast_ticket:position() | none | IfUnreported.
+look(Pid, IfUnreported) ->
     case in_table(lookup, [Pid], []) of
         [#cast{is_fatal = true, position = Position}] -> Position;
-        _OtherKill -> none
+        [#cast{is_fatal = false}] -> IfUnreported;
+        [] -> none
     end.
 
 %% An entity and the debug function may outlast the application.

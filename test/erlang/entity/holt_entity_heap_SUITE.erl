@@ -65,16 +65,17 @@ runaway_alarm_kills_only_its_entity(_Config) ->
     ?assertEqual(Other, ask(b, fun erlang:self/0)),
     await_line(Log, "entity .*holt_ct_entity :?a was killed.* max_heap_bytes").
 
-%% The VM's report is below this log level.
+%% The VM's report is below this log level.  Among many kills, some exits overtake their reports.
 runaway_cast_runs_once(_Config) ->
     #{level := Level} = logger:get_primary_config(),
     ok = logger:set_primary_config(level, none),
     start(?SMALL),
     Runs = counters:new(1, []),
     try
-        ok = holt_entity:cast(?E, a, runaway(Runs)),
-        ?assertEqual(#{}, call(a, get)),
-        ?assertEqual(1, counters:get(Runs, 1))
+        Ids = lists:seq(1, 100),
+        [ok = holt_entity:cast(?E, Id, runaway(Runs)) || Id <- Ids],
+        ?assertEqual([#{}], lists:usort([call(Id, get) || Id <- Ids])),
+        ?assertEqual(100, counters:get(Runs, 1))
     after
         logger:set_primary_config(level, Level)
     end.
@@ -194,7 +195,7 @@ largest_state_fits(_Config) ->
             Put = fun(N) -> fun(_From, _State) -> {reply, ok, #{list => Make(N)}} end end,
             ?assertEqual([ok], lists:usort(results([async(a, Put(N)) || N <- lists:seq(1, 30)]))),
             ok = holt_entity:stop(?E, a),
-            ?assertExit({{crashed, {{badmap, 1.5}, _}}, _}, ask(a, fun() -> maps:size(id(1.5)) end))
+            ?assertExit({{crashed, {{badmap, no}, _}}, _}, ask(a, fun() -> maps:size(id(no)) end))
         end
      || Make <- Shapes
     ].
