@@ -46,6 +46,7 @@
     | refusals
     | messages
     | callbacks
+    | whole_failures
     | values
     | stalls
     | starts

@@ -111,6 +111,7 @@ handle_cast(_Message, Data) ->
 handle_info(tick, #data{clocks = Clocks} = Data) ->
     Began = holt_deadline:now_ms(),
     ok = holt_entity_running:sweep(),
+    ok = holt_heap_kills:sweep(),
     ok = holt_slow_stop:look(),
     ok = holt_log:end_periods(due),
     Next = look(holt_conditions:take(), Data#data{clocks = holt_clock_offsets:announce(Clocks)}),

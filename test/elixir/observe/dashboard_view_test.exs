@@ -151,13 +151,13 @@ defmodule Holt.DashboardViewTest do
     long = String.duplicate("long ", 2000)
 
     for {request, expected} <- [
-          {:unknown, "Account.handle_call/3"},
-          {:bad_return, "{:bad_return, :handle_call, :hidden}"},
+          {:unknown, "Account.handle_call(:unknown, :hidden, :hidden)"},
+          {:bad_return, "{:bad_return, :handle_call, {:ok, %{pin: :hidden}}}"},
           {{:run, & &1.balance}, "key :balance not found"},
           {{:run, &Keyword.fetch!(Map.to_list(&1), :limit)}, "key :limit not found"},
           {{:run, &([] = Map.to_list(&1))}, "MatchError"},
           {{:run, &to_string/1}, "String.Chars"},
-          {{:run, &exit({:gave_up, &1})}, "{:gave_up, :hidden}"},
+          {{:run, &exit({:gave_up, map_size(&1)})}, "{:gave_up, 1}"},
           {{:run, fn _ -> :ok = Date.from_iso8601("") end}, "{:error, :invalid_format}"},
           {{:run, fn _ -> raise long <> "end" end}, long <> "end\n    "}
         ] do
