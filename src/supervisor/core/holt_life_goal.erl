@@ -5,7 +5,7 @@
 
 -include("holt_life.hrl").
 
--export([is_forced/1, exit_reason/1, place/2, redirect/2]).
+-export([is_forced/1, is_stop/1, exit_reason/1, place/2, redirect/2]).
 -export([call_off/2, settle/3, depart/1, done/2, reply/2, also/2]).
 
 -type life() :: holt_lifecycle:life().
@@ -15,6 +15,11 @@
 -spec is_forced(why()) -> boolean().
 is_forced(Why) ->
     lists:member(Why, [drain, sigterm, evacuate, stop, rush, conflict, replace, abandon, finish]).
+
+%% @doc Returns whether the process has to go because its node or supervisor stops.
+-spec is_stop(why()) -> boolean().
+is_stop(Why) ->
+    lists:member(Why, [sigterm, stop, rush]).
 
 %% @doc Returns the reason of the exit signal.
 -spec exit_reason(why()) -> term().

@@ -11,7 +11,7 @@
 -include("../../registry/holt_registry_plugin.hrl").
 
 -export([child_of/1, is_below/1, current_start/0, current_keeper/0, names/1]).
--export([above/1, descends_from_keeper/1, watch_start/2]).
+-export([above/1, is_supervisor/1, descends_from_keeper/1, watch_start/2]).
 %% For keepers
 -export([begin_start/3, take_reports/0, end_start/1]).
 %% For registries

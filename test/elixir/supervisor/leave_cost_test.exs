@@ -96,12 +96,14 @@ defmodule Holt.LeaveCostTest do
     {[a, b], book} = cluster(2)
     for node <- [a, b], do: boot(node, supervisors())
     Lab.ready([a, b], [:one, :two])
-    start_child(a, :two, Pod.slow(:slow))
-    job = start_child(b, :one, Map.put(Pod.child(:job), :restart, :temporary))
+    slow = start_child(a, :two, Pod.slow(:slow))
+    start = {Lab.Following, :start_link, [[]]}
+    job = start_child(b, :one, %{id: :job, start: start, restart: :temporary})
+    Test.call(b, GenServer, :call, [job, {Process, :monitor, [slow]}])
 
     stop(a)
     held(book, :slow)
-    Lab.await(fn -> Test.call(b, :holt_marks, :is_stop_under_way, [:one]) end)
+    Lab.await(fn -> Test.call(b, :holt_ties, :is_reached, [job]) end)
     :ok = Test.call(b, GenServer, :stop, [job, :shutdown])
     children = fn -> Test.call(b, :holt_supervisor, :which_children, [:one]) end
     Lab.await(fn -> not match?([{:job, pid, _, _}] when pid in [job, :restarting], children.()) end)

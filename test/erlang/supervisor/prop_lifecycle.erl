@@ -4,6 +4,7 @@
 -module(prop_lifecycle).
 
 -include("../replica/holt_prop.hrl").
+-include("../../../src/supervisor/core/holt_life.hrl").
 
 -export([prop_every_order_of_events_keeps_the_invariants/0]).
 
@@ -26,6 +27,8 @@
     jobs = [],
     waiters = [],
     is_closed = false,
+    %% The followers of the process have been asked for since the last cancel.
+    is_watched = false,
     has_candidate = false,
     is_terminated = false,
     %% The node is stopping, and its scheduler will move every child that is left.
@@ -115,8 +118,27 @@ play(Choices, #world{life = Life, owed = Owed} = World) ->
 
 step(Event, #world{life = Life} = World) ->
     {Next, Actions} = holt_lifecycle:step(Event, Life, ?CONFIG),
+    true = is_watched_before_stop(Event, Next, Actions, World),
     lists:foldl(fun perform/2, (observe(Event, World))#world{life = Next}, Actions).
 
+%% No stop lets a process exit before its followers are looked for.  The scheduler does that itself
+%% from `rush' on, which comes before `expired'.
+is_watched_before_stop(expired, _Life, _Actions, _World) ->
+    true;
+is_watched_before_stop(_Event, #life{goal = #goal{why = Why}}, Actions, World) when
+    Why =:= sigterm; Why =:= stop
+->
+    IsExit = fun(Action) -> lists:member(Action, [ask, die, kill, {signal, shutdown}]) end,
+    World#world.is_watched orelse
+        case lists:splitwith(fun(Action) -> not IsExit(Action) end, Actions) of
+            {Before, [_ | _]} -> lists:member(mark_followers, Before);
+            {_All, []} -> true
+        end;
+is_watched_before_stop(_Event, _Life, _Actions, _World) ->
+    true.
+
+observe(expired, World) ->
+    World#world{is_watched = true};
 observe({admitted, none, _}, World) ->
     World;
 observe({admitted, Kind, _}, #world{slots = Slots, jobs = Jobs} = World) ->
@@ -200,6 +222,8 @@ perform({claim, Profile, _}, #world{is_alive = true, is_closed = true} = World) 
         taken -> World;
         Claimed -> step({claimed, Claimed}, World)
     end;
+perform(mark_followers, #world{is_alive = true, is_closed = true} = World) ->
+    owe(followers, [marked], World#world{is_watched = true});
 perform(barrier, #world{is_alive = true} = World) ->
     owe(barrier, [flushed], World);
 perform({timer, infinity}, #world{owed = Owed} = World) ->
@@ -215,7 +239,8 @@ perform(Stop, #world{is_alive = true} = World) when Stop =:= die; Stop =:= kill 
 perform({detach, _}, World) ->
     World#world{is_alive = false};
 perform({cancel, _}, #world{owed = Owed} = World) ->
-    World#world{is_closed = false, has_candidate = false, owed = maps:with([answer, exit], Owed)};
+    Open = World#world{is_closed = false, is_watched = false, has_candidate = false},
+    Open#world{owed = maps:with([answer, exit], Owed)};
 perform(resign, World) ->
     World#world{has_resigned = true};
 perform(pin, World) ->

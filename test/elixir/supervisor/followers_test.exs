@@ -1,0 +1,169 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.FollowersTest do
+  @moduledoc "Which transient children that exit with `shutdown` in a stop have finished."
+  use ExUnit.Case
+  alias Holt.Test
+  alias Lab.{Finding, Following}
+
+  @moduletag timeout: 180_000
+
+  test "a job finishes while a node stops, and the followers of its children run again" do
+    [a, b, c] = cluster(3)
+    book = Lab.book(a)
+    room = child(c, :room, in_terminate: {Finding, :obey, [book]})
+    killed = child(c, :killed, shutdown: :brutal_kill)
+
+    # The chain leads back and forth, and through a process that is no child.
+    clock = follow(child(a, :clock), :link, room)
+    chat = follow(child(b, :chat), :monitor, clock)
+    relay = follow(outsider(a), :monitor, chat)
+    score = follow(child(a, :score), :link, relay)
+    witness = follow(child(b, :witness), :monitor, killed)
+
+    # A registry is linked to all, and passes on no exit.
+    registry = follow(outsider(a, outlives: true), :link, clock)
+    subscriber = follow(child(a, :subscriber), :link, registry)
+    [job, later_job] = [child(a, :job), child(b, :later_job)]
+    [late, caller] = [child(b, :late), child(b, :caller)]
+    monitor = run(caller, {Process, :monitor, [room]})
+
+    stop = Task.async(fn -> Test.shutdown(c) end)
+    held(book, room)
+    assert reached?(caller)
+    run(caller, {Process, :demonitor, [monitor]})
+    follow(late, :monitor, room)
+    Lab.await(fn -> reached?(late) and not reached?(caller) end)
+    for pid <- [job, subscriber, caller], do: finish(pid)
+    go(room)
+    :ok = Task.await(stop, :infinity)
+    finish(later_job)
+
+    keys = [:room, :killed, :clock, :chat, :score, :witness, :late]
+    await_only([a, b], keys, [clock, chat, score, witness, late])
+    Enum.each([a, b], &Test.kill/1)
+  end
+
+  for {how, reason} <- [stops: :normal, crashes: :kill] do
+    test "a supervisor that #{how} ends no follower, and repeats no job" do
+      [a, b] = Lab.ready(Lab.Shared.start(children: [spec(:jobs)], default: false), [:jobs])
+      # The records of a supervisor that has crashed stay for the next one of its name.
+      rooms = unquote(:"rooms_#{how}")
+      {:ok, root} = run(outsider(b, outlives: true), spec(rooms).start)
+      room = child(b, :room, supervisor: rooms)
+      followers = [follow(child(a, :far), :monitor, room), follow(child(b, :near), :link, room)]
+      job = child(a, :job)
+
+      if unquote(reason) == :kill,
+        do: Test.call(b, Process, :exit, [root, :kill]),
+        else: :ok = Test.call(b, :holt_supervisor, :stop, [rooms])
+
+      Lab.await(fn -> not alive?(room) end)
+      finish(job)
+      await_only([a, b], [:far, :near], followers)
+    end
+  end
+
+  test "a tie outlasts a slow follower, and ends for one that has carried on" do
+    children = [spec(:jobs), Map.put(spec(:rooms), :restart, :temporary)]
+    [a, b] = Lab.ready(Lab.Shared.start(children: children, default: false), [:jobs, :rooms])
+    book = Lab.book(a)
+    room = child(b, :room, supervisor: :rooms)
+    slow = child(a, :slow, in_terminate: {Finding, :obey, [book]}, shutdown: :brutal_kill)
+    follow(slow, :monitor, room)
+    behind = follow(child(b, :behind), :monitor, slow)
+    lobby = follow(child(a, :lobby, outlives: true), :monitor, room)
+    job = child(a, :job, supervisor: :rooms)
+
+    :ok = Test.call(b, :holt_supervisor, :stop, [:rooms])
+    finish(job)
+    held(book, slow)
+    Lab.await(fn -> not reached?(lobby) end)
+    finish(lobby)
+    go(slow)
+    await_only([a, b], [:room, :slow, :behind], [room, slow, behind], 2)
+  end
+
+  @tag :extended
+  test "a node that is frozen during a stop keeps its followers" do
+    [a, b, c] = cluster(3)
+    room = child(c, :room)
+    clock = follow(child(b, :clock), :monitor, room)
+    chat = follow(child(b, :chat), :link, clock)
+    job = child(a, :job)
+
+    :ok = Test.freeze(b)
+    :ok = Test.call(c, :init, :stop, [])
+    Lab.await(fn -> List.keymember?(Lab.alive([a]), :room, 0) end)
+    finish(job)
+    :ok = Test.thaw(b)
+    await_only([a, b], [:room, :clock, :chat], [clock, chat])
+  end
+
+  @previous :holt_ct_release.previous()
+
+  @tag :extended
+  @tag skip: :holt_ct_release.missing(@previous)
+  test "followers survive a stop beside the previous release, in both directions" do
+    args = :holt_ct_release.args(@previous)
+    options = [children: [spec(:jobs)], args: args, env: [holt: [default: false]]]
+    cluster = Test.start_cluster(1, options)
+    [a, b] = for _ <- 1..2, do: Test.add_node(cluster, args: [])
+    [old, _, _] = Lab.ready(cluster.nodes ++ [a, b], [:jobs])
+    refute Test.call(a, :holt_release, :is_current, [old])
+
+    room = child(b, :room)
+    clock = follow(child(old, :clock), :monitor, room)
+    chat = follow(child(a, :chat), :monitor, clock)
+    :ok = Test.shutdown(b)
+    await_only([old, a], [:room, :clock, :chat], [clock, chat])
+
+    Lab.await(fn -> not Test.call(a, :holt_marks, :is_stop_under_way, [:jobs]) end)
+    guest = follow(child(a, :guest), :monitor, child(old, :hall))
+    :ok = Test.shutdown(old)
+    await_only([a], [:room, :clock, :chat, :hall, :guest], [guest])
+  end
+
+  defp spec(name), do: :holt_supervisor.child_spec(name: name, distribution: :local)
+
+  defp cluster(count) do
+    cluster = Test.start_cluster(count, children: [spec(:jobs)], env: [holt: [default: false]])
+    Lab.ready(cluster.nodes, [:jobs])
+  end
+
+  defp child(node, key, options \\ []) do
+    start = {Following, :start_link, [[key: key] ++ options]}
+    spec = %{id: key, start: start, restart: :transient, shutdown: options[:shutdown] || 60_000}
+
+    {:ok, pid} =
+      Test.call(node, :holt_supervisor, :start_child, [options[:supervisor] || :jobs, spec])
+
+    assert node(pid) == node
+    pid
+  end
+
+  defp outsider(node, options \\ []) do
+    {:ok, pid} = Test.call(node, Following, :start, [options])
+    pid
+  end
+
+  defp follow(pid, how, leader), do: run(pid, {Process, how, [leader]}) && pid
+  defp run(pid, mfa), do: Test.call(node(pid), GenServer, :call, [pid, mfa, :infinity])
+  defp finish(pid), do: :ok = Test.call(node(pid), GenServer, :stop, [pid, :shutdown])
+  defp reached?(pid), do: Test.call(node(pid), :holt_ties, :is_reached, [pid])
+  defp alive?(pid), do: Test.call(node(pid), Process, :alive?, [pid])
+  defp held(book, pid), do: Lab.await(fn -> {:held, pid} in Lab.notes(book) end)
+  defp go(pid), do: Test.call(node(pid), :erlang, :send, [pid, :go])
+
+  # Waits until just these children run and have records, and none of them in a former process.
+  defp await_only([first | _] = nodes, keys, former, records \\ nil) do
+    Lab.await(
+      fn ->
+        alive = Lab.alive(nodes)
+        running = Enum.sort(for {key, pid} <- alive, do: if(pid in former, do: pid, else: key))
+        specs = Test.call(first, :holt_supervisor, :count_children, [:jobs]).specs
+        {running, specs} == {Enum.sort(keys), records || length(keys)} || {running, specs}
+      end,
+      30_000
+    )
+  end
+end
