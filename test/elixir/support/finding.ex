@@ -54,8 +54,16 @@ defmodule Lab.Finding do
       :go -> :ok
       {:exit, reason} -> exit(reason)
       {:find, key, options} -> send(book, {:found, key, find(key, options)}) && obey(book)
+      {:run, tag, {m, f, a}} -> send(book, {:ran, tag, apply(m, f, a)}) && obey(book)
     end
   end
+
+  def obey_on(node, book), do: node == node() and obey(book)
+
+  @doc "For `:sys.replace_state/2`: does the same inside a running server."
+  def obeying(book), do: fn state -> obey(book) && state end
+
+  def in_task({m, f, a}), do: Task.await(Task.async(m, f, a), :infinity)
 
   @doc "Returns the result of a lookup, and whatever its caller has sent or spawned."
   def traced(key) do
