@@ -185,6 +185,24 @@ defmodule Holt.LeaveTest do
     assert :shutdown_func in Lab.notes(book)
   end
 
+  @tag skip: System.otp_release() == "25" && "OTP 25 answers no call to a stopping controller"
+  test "a stop without a signal refuses the calls of its workers to the application controller" do
+    local = [DynamicSupervisor.child_spec(name: Lab.Local)]
+    %{nodes: [a, b]} = cluster(2, children: local, env: [])
+    Lab.ready([a, b])
+
+    keys =
+      for key <- 1..20,
+          {:ok, pid} = Test.call(a, Holt, :register_name, [key, Pod.Reporter, :start, []]),
+          node(pid) == a,
+          do: key
+
+    assert keys != []
+    stop(a)
+    Lab.await(fn -> not Lab.running?(a) end)
+    assert Lab.tally(b, keys, :results) == %{[{:exit, :terminating}] => length(keys)}
+  end
+
   # Holt.FromHorde gives the name of each instance to Horde.
   @tag :extended
   test "an instance without its name ends at its turn" do

@@ -45,3 +45,29 @@ defmodule Lab.Pod do
   @doc "A `shutdown_func` of the kernel."
   def note_shutdown(_reason), do: Stopping.note(:shutdown_func)
 end
+
+defmodule Lab.Pod.Reporter do
+  @moduledoc "A worker of the default instance that starts an application as it hands over."
+  use GenServer, restart: :temporary
+
+  def start, do: DynamicSupervisor.start_child(Lab.Local, __MODULE__)
+  def start_link(_), do: GenServer.start_link(__MODULE__, [])
+
+  @impl true
+  def init(results), do: {:ok, results}
+
+  @impl true
+  def handle_call(:results, _from, results), do: {:reply, results, results}
+
+  def handle_call({:holt, :begin_handoff}, _from, results) do
+    {:reply, {:resume, [Application.ensure_all_started(:crypto) | results]}, results}
+  catch
+    :exit, reason -> {:reply, {:resume, [{:exit, reason} | results]}, results}
+  end
+
+  @impl true
+  def handle_cast({:holt, :end_handoff, results}, _), do: {:noreply, results}
+
+  @impl true
+  def handle_info({:holt, :die}, results), do: {:stop, :shutdown, results}
+end
