@@ -20,8 +20,12 @@ defmodule Holt.NodeStopTest do
     %{a: a, b: b, book: book} = context
     boot([a, b], [Brake, Second, First], [First, Second])
     for type <- [First, Second], do: :ok = Test.call(a, type, :cast, [:flaky, :note])
-    Test.call(a, Stopping, :note_returns, [[{:holt_outbox, :await_empty, 2}]])
 
+    # The stop of the application alone would wait, since it passes nothing on.
+    Lab.await(fn -> match?({true, [_]}, Test.call(a, :holt_backlog, :only_failing, [First])) end)
+    assert Test.call(a, :holt_outbox, :is_awaited, [First])
+
+    Test.call(a, Stopping, :note_returns, [[{:holt_outbox, :await_empty, 2}]])
     stop(a)
     brake = held(book, :brake)
     Lab.await(fn -> length(returns(book, :await_empty)) >= 2 end)

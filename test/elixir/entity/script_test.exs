@@ -23,8 +23,8 @@ defmodule Holt.ScriptTest do
     #{start()}
     :ok = Holt.Cluster.await_ready(:holt_default, members: 1, timeout: 60_000)
     Holt.Entity.cast(:#{@counter}, {:crashes, :in_init}, {:add, :n})
-    is_left_to_peer = fn -> not :holt_outbox.is_awaited(:holt_target_entity) end
-    :holt_test.wait_until(is_left_to_peer, System.monotonic_time(:millisecond) + 30_000)
+    has_failed = fn -> match?({true, [_]}, :holt_backlog.only_failing(:holt_target_entity)) end
+    :holt_test.wait_until(has_failed, System.monotonic_time(:millisecond) + 30_000)
     for _ <- 1..200, do: Holt.cast(:named, {:add, :n})
     cast.(1..100)
     """)
