@@ -37,7 +37,8 @@ start(Guard, #{name := Registry} = Config, Token) ->
     Guard ! {started, self(), Pid},
     wait(Guard, Pid, none).
 
-%% `Awaited' is the reference of the gate that is closing, or of the barrier behind the last casts.
+%% `Awaited' is the reference of the gate that is closing, then of the barrier behind the last
+%% casts, and then of the search for the child's followers.
 -spec wait(Guard :: pid(), Child :: pid(), Awaited :: reference() | none) -> no_return().
 wait(Guard, Pid, Awaited) ->
     receive
@@ -45,16 +46,19 @@ wait(Guard, Pid, Awaited) ->
             ok = holt_marks:note_exit(Pid, Reason),
             exit({exited, Reason});
         {Guard, {quiesce, CastsUntil}} ->
-            Gate = holt_gate:close(Pid, #{moving => none, below => [], linked => []}),
+            Move = #{moving => none, below => [], linked => [], is_stop => true},
+            Gate = holt_gate:close(Pid, Move),
             ok = holt_gate:admit_casts(Pid, CastsUntil, false),
             wait(Guard, Pid, Gate);
         {Awaited, closed} ->
-            wait(Guard, Pid, flush(Guard, Pid));
+            wait(Guard, Pid, flush(Pid));
         {Awaited, Progress} when Progress =:= calls_open; Progress =:= cast_admitted ->
             wait(Guard, Pid, Awaited);
-        {Awaited, _Flushed} ->
+        {Awaited, marked} ->
             Guard ! {quiet, self()},
             wait(Guard, Pid, none);
+        {Awaited, _Flushed} ->
+            wait(Guard, Pid, holt_followers:mark([Pid]));
         {Guard, stop} ->
             ok = holt_gate:refuse_casts(Pid),
             true = exit(Pid, shutdown),
@@ -69,12 +73,9 @@ wait(Guard, Pid, Awaited) ->
 
 %% Once the gate is closed, all casts are in the mailbox.  Only an OTP process can show that it has
 %% handled them.
--spec flush(Guard :: pid(), Child :: pid()) -> reference() | none.
-flush(Guard, Pid) ->
+-spec flush(Child :: pid()) -> reference().
+flush(Pid) ->
     case holt_probe:is_otp(Pid) of
-        true ->
-            holt_handoff:barrier(Pid);
-        false ->
-            Guard ! {quiet, self()},
-            none
+        true -> holt_handoff:barrier(Pid);
+        false -> holt_followers:mark([Pid])
     end.

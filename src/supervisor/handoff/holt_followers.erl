@@ -16,7 +16,7 @@
 
 -behaviour(gen_server).
 
--export([mark/1, mark_and_wait/1, watch/1, unwatch/1]).
+-export([mark/1, mark_and_wait/1, search_once/1, watch/1, unwatch/1]).
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 %% A node that does not answer for so long is not waited for until it does.
@@ -25,6 +25,8 @@
 %% many times a search's own time, within limits.  A round ends well before its ties expire.
 -define(PAUSE, {4, 20, 500}).
 -define(ROUND, {10, 100, 3000}).
+
+-type request() :: {Sources :: [pid()], {Keeper :: pid(), reference()} | none}.
 
 -record(round, {
     id = make_ref() :: reference(),
@@ -35,7 +37,7 @@
 -record(data, {
     watched = #{} :: #{{pid(), Asker :: pid()} => []},
     %% The requests for the next search.
-    asked = [] :: [{[pid()], Keeper :: pid(), reference()}],
+    asked = [] :: [request()],
     will_repeat = false :: boolean(),
     round = #round{} :: #round{},
     %% The nodes that have not answered, with the monitors of the processes that wait for them.
@@ -61,6 +63,11 @@ mark_and_wait(Pids) ->
         {Ref, marked} -> ok
     after 2 * ?ANSWER_MS -> ok
     end.
+
+%% @doc Includes a process in the next search alone.
+-spec search_once(pid()) -> ok.
+search_once(Pid) ->
+    gen_server:cast(?MODULE, {search_once, Pid}).
 
 %% @doc Includes these processes in the repeated search.
 -spec watch([pid()]) -> ok.
@@ -88,6 +95,8 @@ handle_call(_Request, _From, Data) ->
 
 %% @private
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
+handle_cast({search_once, Pid}, Data) ->
+    {noreply, ask({[Pid], none}, Data)};
 handle_cast({watch, Pids, Asker}, Data) ->
     {noreply, add(Pids, Asker, Data)};
 handle_cast({unwatch, Pid, Asker}, #data{watched = Watched} = Data) ->
@@ -97,12 +106,11 @@ handle_cast(_Message, Data) ->
 
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
-handle_info({mark, {Pids, Asker, _} = Request}, #data{asked = Asked} = Data) ->
-    _ = [self() ! search || Asked =:= []],
-    {noreply, add(Pids, Asker, Data#data{asked = [Request | Asked]})};
+handle_info({mark, {Pids, Asker, Ref}}, Data) ->
+    {noreply, add(Pids, Asker, ask({Pids, {Asker, Ref}}, Data))};
 handle_info(search, #data{asked = Asked} = Data) ->
-    {_Ms, Searched} = search([Pid || {Pids, _, _} <- Asked, Pid <- Pids], Data),
-    _ = [Keeper ! {Ref, marked} || {_, Keeper, Ref} <- Asked],
+    {_Ms, Searched} = search([Pid || {Pids, _} <- Asked, Pid <- Pids], Data),
+    _ = [Keeper ! {Ref, marked} || {_, {Keeper, Ref}} <- Asked],
     {noreply, Searched#data{asked = []}};
 handle_info(repeat, #data{watched = Watched} = Data) ->
     IsAlive = fun({Pid, _Asker}, []) -> node(Pid) =:= node() andalso is_process_alive(Pid) end,
@@ -114,6 +122,11 @@ handle_info({{answered, Node}, _Monitor, process, _, _}, #data{silent = Silent} 
     {noreply, Data#data{silent = maps:remove(Node, Silent)}};
 handle_info(_Message, Data) ->
     {noreply, Data}.
+
+-spec ask(request(), #data{}) -> #data{}.
+ask(Request, #data{asked = Asked} = Data) ->
+    _ = [self() ! search || Asked =:= []],
+    Data#data{asked = [Request | Asked]}.
 
 -spec add([pid()], Asker :: pid(), #data{}) -> #data{}.
 add(Pids, Asker, #data{watched = Watched} = Data) ->

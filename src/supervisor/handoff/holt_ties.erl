@@ -11,7 +11,7 @@
 %% linked to all processes of the node.
 -module(holt_ties).
 
--export([new_tables/0, is_reached/1, has_followers/1]).
+-export([new_tables/0, is_reached/1, has_followers/1, note_source/1]).
 %% For holt_followers, on any node
 -export([search/2]).
 %% For holt_tie_sweeper
@@ -46,6 +46,13 @@ has_followers(Pid) ->
         exited -> false;
         false -> true
     end.
+
+%% @doc Records a local process as a source, at once and without a search from it.
+-spec note_source(pid()) -> new | known.
+note_source(Pid) ->
+    IsKnown = ets:member(?TIES, {Pid, Pid}),
+    true = ets:insert(?TIES, {{Pid, Pid}, always, holt_deadline:now_ms()}),
+    map_get(IsKnown, #{true => known, false => new}).
 
 %%--------------------------------------------------------------------
 %% Searching

@@ -43,6 +43,48 @@ defmodule Holt.FollowersTest do
     Enum.each([a, b], &Test.kill/1)
   end
 
+  test "a child that looks up a stopping one runs again, though no search has seen a tie" do
+    names = Holt.Registry.child_spec(name: :names)
+    children = [names, spec(:jobs), Map.put(spec(:rooms), :restart, :temporary)]
+    [a, b] = Lab.ready(Lab.Shared.start(children: children, default: false), [:jobs, :rooms])
+    book = Lab.book(a)
+    room = child(b, :room, supervisor: :rooms, in_terminate: {Finding, :obey_on, [b, book]})
+    {:ok, _} = run(room, {Holt.Registry, :register, [:names, :room, nil]})
+    Lab.await(fn -> Test.call(a, Holt.Registry, :is_registered, [:names, :room]) end)
+
+    [by_via, by_key, job] = for key <- [:by_via, :by_key, :job], do: child(a, key)
+    behind = follow(child(b, :behind), :monitor, by_via)
+    whereis = {GenServer, :whereis, [{:via, Holt.Registry, {:names, :room}}]}
+    assert run(job, whereis) == room
+
+    stop = Task.async(fn -> Test.call(b, :holt_supervisor, :stop, [:rooms]) end)
+    held(book, room)
+    assert run(by_via, whereis) == room
+    assert run(by_key, {Holt.Registry, :lookup, [:names, :room]}) == [{room, nil}]
+    Lab.await(fn -> reached?(behind) end)
+    for pid <- [job, by_via, by_key], do: finish(pid)
+    go(room)
+    :ok = Task.await(stop, :infinity)
+    await_only([a, b], [:room, :by_via, :by_key, :behind], [room, by_via, by_key, behind], 3)
+  end
+
+  test "the follower of a singleton with a lease runs again" do
+    [a, b] = Lab.ready(Lab.Shared.start(children: [spec(:jobs)], default: false), [:jobs])
+    book = Lab.book(a)
+    Lab.set(b, :book, book)
+    clock = %{id: :clock, start: {Following, :start_link, [[]]}}
+    options = %{child: clock, store: Lab.Stopping.Leases, store_check: false, settle_ms: 1}
+    {:ok, root} = run(outsider(b, outlives: true), {:holt_singleton, :start_link, [options]})
+    {:ok, pid} = Test.call(b, :holt_singleton, :await, [:clock, 30_000])
+    [follower, job] = [follow(child(a, :follower), :monitor, pid), child(a, :job)]
+
+    releaser = Test.call(b, :erlang, :spawn, [Lab.Pod, :release_all, []])
+    :ok = Test.call(b, Supervisor, :stop, [root])
+    Test.call(b, Process, :exit, [releaser, :kill])
+    finish(job)
+    await_only([a, b], [:follower], [follower])
+  end
+
   for {how, reason} <- [stops: :normal, crashes: :kill] do
     test "a supervisor that #{how} ends no follower, and repeats no job" do
       [a, b] = Lab.ready(Lab.Shared.start(children: [spec(:jobs)], default: false), [:jobs])

@@ -17,18 +17,18 @@ late_answer_without_state_waits_for_the_gate_test() ->
     {CalledOff, _} = play(Unanswered, running(5000)),
     ?assertEqual(running, holt_lifecycle:phase(CalledOff)),
     {Closing, Actions} = play([{answered, restart}], CalledOff),
-    ?assert(lists:member({close, ?TARGET}, Actions)),
+    ?assert(lists:member({close, ?TARGET, false}, Actions)),
     ?assertNot(lists:member(die, Actions)),
     ?assertMatch({_, [die | _]}, play([closed, flushed], Closing)).
 
 late_state_waits_for_no_request_test() ->
     Unanswered = begin_move(balance) ++ [closed, flushed, flushed, timeout],
     {Dismissing, Actions} = play(Unanswered ++ [{answered, {resume, <<1>>}}], running(5000)),
-    ?assertMatch([{close, ?TARGET}, die], [A || A <- Actions, A =:= die orelse is_close(A)]),
+    ?assertMatch([{close, ?TARGET, false}, die], [A || A <- Actions, A =:= die orelse is_close(A)]),
     ?assert(holt_life_move:has_state(Dismissing)).
 
 is_close(Action) ->
-    Action =:= {close, ?TARGET}.
+    Action =:= {close, ?TARGET, false}.
 
 move_that_can_wait_backs_off_test() ->
     Attempt = fun(_, Life) ->

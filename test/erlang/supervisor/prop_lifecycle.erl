@@ -208,7 +208,7 @@ perform(prepare, World) ->
     owe(task, [prepared, prepared, {failed, duplicate}, {failed, {taken, {r, k, self()}}}], World);
 perform({offer, _, _, _}, World) ->
     owe(offer, [accepted, accepted, queued, refused], World);
-perform({close, _}, #world{is_alive = true} = World) ->
+perform({close, _, _}, #world{is_alive = true} = World) ->
     Closing = owe(gate, [closed], World#world{is_closed = true}),
     pick([Closing, owe(callers, [calls_open], Closing)]);
 %% Casts reach only a process whose state nobody has taken or asked for.
