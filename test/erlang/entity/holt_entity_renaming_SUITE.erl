@@ -142,7 +142,10 @@ upgrade_and_roll_back(Old, Config) ->
     [100, 100] = [credit(Old, Type, 100) || Type <- [wallet, removed]],
     deploy(Old, [], Config),
     New = start_node([], Config),
+    %% The previous release has marked its types too.
     deploy(New, [added, wallet], Config),
+    await_readiness(?STRAY(added, <<"removed">>), New),
+    deploy(New, [added, removed, wallet], Config),
     await_readiness(ok, New),
     [101, 1] = [credit(New, Type, 1) || Type <- [wallet, added]],
     ok = holt_test:shutdown(New),

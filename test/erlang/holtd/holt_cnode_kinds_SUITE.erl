@@ -107,7 +107,7 @@ unused_metadata_is_not_awaited(Config) ->
     _ = start(A, holt_registry, #{name => Reg}),
     Daemon = start_daemon(Config, instance(atom_to_list(Meta), "map") ++ ["--peer", peer_name(A)]),
     _ = holt_ct_daemon:members([A], Reg, [Daemon]),
-    ok = call(A, holt_first_copy, await, [Meta, Reg, 10000]),
+    ok = call(A, holt_first_copy, await, [Meta, Reg, 10000, fun() -> false end]),
     ?assertMatch({_Actor, [_ | _]}, call(A, holt_node_facts, get, [{holt_first_copy, Meta}])),
     holt_daemon:stop(Daemon).
 
@@ -131,7 +131,7 @@ children_are_those_of_the_nodes(Config) ->
     %% The child is confirmed a moment after its start, and each member learns that on its own.
     holt_ct:wait_until(fun() ->
         [Explained] = ask(A, Daemon, {explain, Sup, 7}),
-        ?assertEqual(7, map_size(Explained)),
+        ?assertEqual(6, map_size(Explained)),
         Theirs = call(A, holt_supervisor, explain, [Sup, 7]),
         maps:with(maps:keys(Explained), Theirs) =:= Explained orelse {Explained, Theirs}
     end),

@@ -16,7 +16,9 @@
 
 suite() -> [{timetrap, {minutes, 5}}].
 
-all() -> [casts_outlast_the_only_node | holt_ct:extended([a_backlog_outlasts_all_nodes])].
+all() ->
+    Extended = [a_backlog_outlasts_the_only_node, a_backlog_outlasts_all_nodes],
+    [casts_outlast_the_only_node | holt_ct:extended(Extended)].
 
 init_per_suite(Config) -> holt_ct_daemon:init_suite(holt_ct_daemon:init_case(?TYPE, Config)).
 end_per_suite(_Config) -> ok.
@@ -58,9 +60,16 @@ casts_outlast_the_only_node(Config) ->
     stop(C, World).
 
 %% The entity hangs in a cast until its node's stop kills it, so the outcome of that one is unknown.
-%% The others take several parcels, and neither node may leave them to the other.
+%% The others take several parcels.
+a_backlog_outlasts_the_only_node(Config) ->
+    ?assertEqual(lists:seq(1, 50), backlog_after_restart(1, Config)).
+
+%% Neither node may leave the casts to the other.  Each may give a part back, in either order.
 a_backlog_outlasts_all_nodes(Config) ->
-    #{nodes := Nodes, path := Path} = World = start(2, [], Config),
+    ?assertEqual(lists:seq(1, 50), lists:sort(backlog_after_restart(2, Config))).
+
+backlog_after_restart(Count, Config) ->
+    #{nodes := Nodes, path := Path} = World = start(Count, [], Config),
     C = attach(Path),
     [ok = call(Node, persistent_term, put, [?MODULE, holds_casts]) || Node <- Nodes],
     cast(C, ?TYPE, line, [{N, <<0:100000/unit:8>>} || N <- lists:seq(1, 50)]),
@@ -68,8 +77,9 @@ a_backlog_outlasts_all_nodes(Config) ->
     assert_refused(C, ?TYPE, line),
     ok = holt_test:restart(hd(Nodes)),
     await_members(World#{nodes := [hd(Nodes)]}),
-    await_log(C, ?TYPE, line, lists:seq(1, 50)),
-    stop(C, World).
+    Log = log(C, ?TYPE, line),
+    stop(C, World),
+    Log.
 
 %%--------------------------------------------------------------------
 
@@ -113,11 +123,14 @@ assert_refused(C, Instance, Key) ->
     {ok, _, Call} = run(C, call_async, Instance, Key, log),
     ?assertEqual({not_found, Call, none}, next(C)).
 
-%% The first call that is answered has followed all casts.
 await_log(C, Instance, Key, Expected) ->
+    ?assertEqual(Expected, log(C, Instance, Key)).
+
+%% The first call that is answered has followed all casts.
+log(C, Instance, Key) ->
     holt_ct:wait_until(fun() -> element(1, run(C, call, Instance, Key, log)) =:= ok end, ?WAIT_MS),
     {ok, Log, _} = run(C, call, Instance, Key, log),
-    ?assertEqual(Expected, Log).
+    Log.
 
 during_terminate(Node, Name, Fun) ->
     holt_ct:await(Node, fun() -> is_pid(whereis(Name)) end),
