@@ -90,9 +90,14 @@ claim_new_key(Map, Key, Lineage, Child) ->
 -spec log_dropped(Map :: atom(), Key :: term()) -> ok.
 log_dropped(Map, Key) ->
     ?LOG_WARNING(
-        "holt: map ~ts ignores a write to key ~ts by ~p, because another copy of that process has "
-        "won; check Holt.duplicate?/0 before a save, or read the key again and merge",
-        [holt_log:instance(Map), holt_error:show(Key, 10), self()],
+        "holt: map ~ts ignores a write to key ~ts by ~ts, because another copy of that process has "
+        "won; check ~ts before a save, or read the key again and merge",
+        [
+            holt_log:instance(Map),
+            holt_error:show(Key, 10),
+            holt_error:show(self(), 1),
+            holt_syntax:hint("holt:is_duplicate/0", "Holt.duplicate?/0")
+        ],
         holt_log:meta(Map, #{})
     ).
 
