@@ -9,7 +9,7 @@
 -compile([export_all, nowarn_export_all]).
 
 -import(holt_test, [call/4]).
--import(holt_ct_program, [run/5, run/6, next/1]).
+-import(holt_ct_program, [run/4, run/5, run/6, next/1]).
 
 -define(TYPE, ?MODULE).
 -define(WAIT_MS, 50000).
@@ -71,6 +71,10 @@ a_backlog_outlasts_all_nodes(Config) ->
 backlog_after_restart(Count, Config) ->
     #{nodes := Nodes, path := Path} = World = start(Count, [], Config),
     C = attach(Path),
+    %% If the daemon learned the entity's node among the casts, it would change its relay, and for
+    %% that wait for the cast that hangs.
+    [] = log(C, ?TYPE, line),
+    holt_ct:wait_until(fun() -> element(1, run(C, whereis, ?TYPE, line)) =:= ok end, ?WAIT_MS),
     [ok = call(Node, persistent_term, put, [?MODULE, holds_casts]) || Node <- Nodes],
     cast(C, ?TYPE, line, [{N, <<0:100000/unit:8>>} || N <- lists:seq(1, 50)]),
     ok = holt_test:shutdown(Nodes),
