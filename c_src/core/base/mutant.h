@@ -48,6 +48,10 @@
   XX(30, FORGET_EARLY, "an actor is forgotten too early")                      \
   XX(31, SILENCE_YES, "silence counts as yes")                                 \
   XX(33, SUSPECT_HIDDEN, "a suspect is hidden before the answers")             \
+  XX(130, UNHELD, "a member is given up while its node is dialled")            \
+  XX(131, REFUSAL_COUNTS, "a refusal hides a member despite a quorum")         \
+  XX(132, LATER_LOSS, "a takeover ignores that a peer's loss came later")      \
+  XX(133, LOST_APART, "a node that is cut off loses its members one by one")   \
   XX(34, VOUCHER_GONE, "the vouches of a lost voucher stand")                  \
   XX(35, FOLLOW_KEPT, "a stream is followed beside the actor's own")           \
   XX(36, AGE_UNSHARED, "nobody is told for how long one is absent")            \

@@ -10,6 +10,7 @@
 #include "sync/admission.h"
 #include "sync/forward.h"
 #include "sync/kind.h"
+#include "sync/question.h"
 #include "sync/repair.h"
 
 /*--------------------------------------------------------------------
@@ -23,6 +24,7 @@ suspect(struct holt_replica *replica, struct holt_actor *actor, uint64_t now_ms)
   replica->news = true;
   presence->sight = HOLT_SIGHT_SUSPECT;
   presence->link = NULL;
+  presence->suspected_ms = now_ms;
   presence->decide_ms = now_ms + replica->tuning.probe_ms;
   holt__ask_all(replica, actor, now_ms);
   if (holt_mutant(SUSPECT_HIDDEN) && actor->shown) {
@@ -87,11 +89,14 @@ holt__sight_found(struct holt_replica *replica, struct holt_actor *actor,
   }
   replica->news = true;
   presence->paused = false;
+  presence->held_ms = 0;
+  presence->stopped_ms = 0;
   presence->silent_ms = 0;
   presence->reported_ms = 0;
   presence->follow_wait_ms = 0; /* No voucher is waited for. */
   presence->sight = HOLT_SIGHT_CONNECTED;
   presence->link = peer;
+  holt__question_ask(replica, peer);
 }
 
 void
@@ -105,7 +110,8 @@ holt__sight_lost(struct holt_replica *replica, struct holt_actor *actor,
   holt_presence_of(actor)->alive_ms =
     holt_presence_of(actor)->link->heard_at_ms;
   suspect(replica, actor, now_ms);
-  if (holt_links_empty(&holt_presence_of(actor)->ask)) {
+  if (holt_links_empty(&holt_presence_of(actor)->ask) &&
+      !holt__suspects_are_held(replica, now_ms)) {
     hide(replica, actor, now_ms); /* There is nobody to ask. */
   }
 }
@@ -145,6 +151,9 @@ holt__decide(struct holt_replica *replica, struct holt_actor *actor,
       actor->wanted_version = version;
     }
     replica->news = replica->news || presence->sight != HOLT_SIGHT_VOUCHED;
+    if (presence->sight == HOLT_SIGHT_SUSPECT) {
+      replica->undecided = true; /* It may have held the other suspects. */
+    }
     presence->sight = HOLT_SIGHT_VOUCHED;
     presence->unreported = false; /* The voucher passes its voter set on. */
     check_follow(replica, actor, now_ms);
@@ -155,13 +164,15 @@ holt__decide(struct holt_replica *replica, struct holt_actor *actor,
   if (presence->sight == HOLT_SIGHT_VOUCHED) {
     holt__follow_stop(replica, actor);
     replica->counters.vouches_lapsed += holt__vouches_clear(actor);
+    holt__question_renew(replica, actor, now_ms);
     suspect(replica, actor, now_ms);
   }
   const bool silent =
     now_ms >= presence->decide_ms && !holt_mutant(SILENCE_YES);
   if (presence->sight == HOLT_SIGHT_SUSPECT &&
       (silent || (holt_links_empty(&presence->ask) &&
-                  holt_links_empty(&presence->asked)))) {
+                  holt_links_empty(&presence->asked) &&
+                  !holt__suspects_are_held(replica, now_ms)))) {
     hide(replica, actor, now_ms);
   }
 }
@@ -401,6 +412,9 @@ holt__liveness_due_ms(const struct holt_replica *replica)
       break;
     case HOLT_SIGHT_CONNECTED:
       break;
+    }
+    if (holt_present(actor) && presence->held_ms > replica->decided_ms) {
+      due_ms = holt_earlier(due_ms, presence->held_ms);
     }
     if (holt_present(actor) && !actor->shown &&
         holt__hidden_until_ms(replica, actor) > replica->mono_ms) {

@@ -11,6 +11,7 @@
  * when an actor is really gone the answers of all are there at once. */
 #include "base/mutant.h"
 #include "sync/liveness.h"
+#include "sync/question.h"
 
 void
 holt__askers_tell(struct holt_replica *replica, const struct holt_actor *actor)
@@ -53,6 +54,7 @@ take_question(struct holt_replica *replica, struct holt_peer *peer,
 {
   struct holt_presence *const presence = holt_presence_of(actor);
   holt__vouch_withdraw(replica, actor, peer); /* Nor does the peer reach it. */
+  holt__question_renew(replica, actor, now_ms);
   if (presence->sight == HOLT_SIGHT_SUSPECT) {
     /* The question answers ours. */
     holt_links_remove(&presence->ask, peer);

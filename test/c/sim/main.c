@@ -264,8 +264,8 @@ int
 main(void)
 {
   static const struct sim_runs *const worlds[] = {
-    &sim_silence,  &sim_joins,     &sim_quorum, &sim_maps,
-    &sim_children, &sim_netsplits, &sim_small,  &sim_names
+    &sim_questions, &sim_silence,   &sim_joins, &sim_quorum, &sim_maps,
+    &sim_children,  &sim_netsplits, &sim_small, &sim_names
   };
   const char *wanted = getenv("SIM_WORLD");
   if (wanted == NULL && number_of("SEED", 0) != 0) {

@@ -35,6 +35,7 @@ extern const struct sim_runs sim_netsplits; /* split_play.c */
 extern const struct sim_runs sim_small;     /* split_small.c */
 extern const struct sim_runs sim_quorum;    /* quorum_game.c */
 extern const struct sim_runs sim_silence;   /* silence_game.c */
+extern const struct sim_runs sim_questions; /* question_game.c */
 extern const struct sim_runs sim_joins;     /* join_game.c */
 
 #endif /* HOLT_TEST_SIM_RUNS_H */

@@ -58,6 +58,7 @@
   XX(ask)                                                                      \
   XX(vouch)                                                                    \
   XX(liveness)                                                                 \
+  XX(question)                                                                 \
   XX(admission)                                                                \
   XX(settled)                                                                  \
   XX(repair)                                                                   \

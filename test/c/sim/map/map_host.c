@@ -65,6 +65,12 @@ set_peer(struct map_node *node, unsigned from, uint32_t peer,
   node->peers[from] = peer;
 }
 
+static bool
+is_hasty(const struct map_world *world, unsigned at)
+{
+  return !world->options.dials || (world->options.hasty >> at & 1) != 0;
+}
+
 static void
 take_link(struct map_world *world, unsigned at, unsigned from, bool up)
 {
@@ -79,8 +85,9 @@ take_link(struct map_world *world, unsigned at, unsigned from, bool up)
     return; /* Its process will look. */
   }
   if (!up) {
-    holt_replica_peer_down(node->replica, node->peers[from], HOLT_DOWN_LINK,
-                           &now);
+    holt_replica_peer_down(
+      node->replica, node->peers[from],
+      is_hasty(world, at) ? HOLT_DOWN_LINK : HOLT_DOWN_CONNECTION, &now);
   } else if (holt_replica_peer_up(node->replica, &world->nodes[from].member,
                                   &now, &peer) != 0) {
     abort(); /* Memory is granted here. */
@@ -120,6 +127,9 @@ take_hello(struct map_world *world, unsigned at, unsigned from,
   if (rv == 0) {
     set_peer(node, from, peer, &now);
     holt_replica_peer_watched(node->replica, peer);
+    if (is_hasty(world, from)) {
+      holt_replica_peer_hasty(node->replica, peer);
+    }
   } else if (rv != HOLT_ERR_NOMEM && rv != HOLT_ERR_STALE) {
     map_fail(world, "n%u refuses a hello: %s", at, holt_error_name(rv));
   }

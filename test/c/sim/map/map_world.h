@@ -171,6 +171,8 @@ struct map_options {
   uint32_t absent; /* Those of them that are down at first. */
   unsigned keys;
   bool fresh_names; /* A node that starts again has a new name. */
+  bool dials;       /* A lost link opens a question, */
+  uint32_t hasty;   /* except on these nodes. */
   uint64_t delay_max_ms;
   size_t value_bytes_max;
   size_t budget_max;       /* Of a slice of a message. */
