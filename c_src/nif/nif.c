@@ -16,6 +16,7 @@
 #include "nif_atoms.h"
 #include "nif_changes.h"
 #include "nif_children.h"
+#include "nif_connection.h"
 #include "nif_detector.h"
 #include "nif_group.h"
 #include "nif_info.h"
@@ -136,6 +137,12 @@ static ErlNifFunc functions[] = {
   { "peer_up", 2, nif_peer_up, 0 },
   { "peer_down", 3, nif_peer_down, 0 },
   { "peer_silent", 3, nif_peer_silent, 0 },
+  { "peer_hasty", 2, nif_peer_hasty, 0 },
+  { "node_refused", 2, nif_node_refused, 0 },
+  { "question_ms", 2, nif_question_ms, 0 },
+  { "bind_to_quorum", 2, nif_bind_to_quorum, 0 },
+  { "note_connection", 2, nif_note_connection, 0 },
+  { "has_connection", 1, nif_has_connection, 0 },
   { "peer_watched", 2, nif_peer_watched, 0 },
   { "linger", 2, nif_linger, 0 },
   { "flush", 1, nif_flush, 0 },

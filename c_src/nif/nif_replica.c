@@ -98,14 +98,30 @@ nif_peer_up(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return rv == 0 ? enif_make_uint(env, peer) : refused(env, rv);
 }
 
-/* peer_down(Name, PeerId, link | replica) -> ok | {invalid, Reason}. */
+static bool
+down_of(ERL_NIF_TERM term, enum holt_down *down)
+{
+  if (term == nif_atoms.link) {
+    *down = HOLT_DOWN_LINK;
+  } else if (term == nif_atoms.connection) {
+    *down = HOLT_DOWN_CONNECTION;
+  } else if (term == nif_atoms.replica) {
+    *down = HOLT_DOWN_REPLICA;
+  } else {
+    return false;
+  }
+  return true;
+}
+
+/* peer_down(Name, PeerId, link | connection | replica)
+ * -> ok | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_peer_down(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
   (void)argc;
   unsigned peer;
-  if (enif_get_uint(env, argv[1], &peer) == 0 ||
-      (argv[2] != nif_atoms.link && argv[2] != nif_atoms.replica)) {
+  enum holt_down down;
+  if (enif_get_uint(env, argv[1], &peer) == 0 || !down_of(argv[2], &down)) {
     return enif_make_badarg(env);
   }
   struct nif_instance *const instance = get_locked(env, argv[0]);
@@ -113,9 +129,80 @@ nif_peer_down(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
     return nif_invalid(env, nif_atoms.no_instance);
   }
   const struct holt_time now = nif_now(env);
-  holt_replica_peer_down(
-    instance->replica, peer,
-    argv[2] == nif_atoms.link ? HOLT_DOWN_LINK : HOLT_DOWN_REPLICA, &now);
+  holt_replica_peer_down(instance->replica, peer, down, &now);
+  put_locked(env, instance);
+  return nif_atoms.ok;
+}
+
+/* peer_hasty(Name, PeerId) -> ok | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_peer_hasty(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  unsigned peer;
+  if (enif_get_uint(env, argv[1], &peer) == 0) {
+    return enif_make_badarg(env);
+  }
+  struct nif_instance *const instance = get_locked(env, argv[0]);
+  if (instance == NULL) {
+    return nif_invalid(env, nif_atoms.no_instance);
+  }
+  holt_replica_peer_hasty(instance->replica, peer);
+  put_locked(env, instance);
+  return nif_atoms.ok;
+}
+
+/* node_refused(Name, Node) -> ok | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_node_refused(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  struct nif_atom_bytes node;
+  if (!nif_atom_bytes_of(env, argv[1], &node)) {
+    return enif_make_badarg(env);
+  }
+  struct nif_instance *const instance = get_locked(env, argv[0]);
+  if (instance == NULL) {
+    return nif_invalid(env, nif_atoms.no_instance);
+  }
+  holt_replica_node_refused(instance->replica, node.bytes, node.size);
+  put_locked(env, instance);
+  return nif_atoms.ok;
+}
+
+/* question_ms(Name, Node) -> Ms | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_question_ms(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  struct nif_atom_bytes node;
+  if (!nif_atom_bytes_of(env, argv[1], &node)) {
+    return enif_make_badarg(env);
+  }
+  struct nif_instance *const instance = get_locked(env, argv[0]);
+  if (instance == NULL) {
+    return nif_invalid(env, nif_atoms.no_instance);
+  }
+  const uint64_t ms =
+    holt_replica_question_ms(instance->replica, node.bytes, node.size);
+  put_locked(env, instance);
+  return enif_make_uint64(env, ms);
+}
+
+/* bind_to_quorum(Name, boolean()) -> ok | {invalid, Reason}. */
+ERL_NIF_TERM
+nif_bind_to_quorum(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  const bool is_bound = argv[1] == nif_atoms.is_true;
+  if (!is_bound && argv[1] != nif_atoms.is_false) {
+    return enif_make_badarg(env);
+  }
+  struct nif_instance *const instance = get_locked(env, argv[0]);
+  if (instance == NULL) {
+    return nif_invalid(env, nif_atoms.no_instance);
+  }
+  holt_replica_bind_to_quorum(instance->replica, is_bound);
   put_locked(env, instance);
   return nif_atoms.ok;
 }

@@ -7,6 +7,14 @@
 
 ERL_NIF_TERM nif_peer_up(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_peer_down(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_peer_hasty(ErlNifEnv *env, int argc,
+                            const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_node_refused(ErlNifEnv *env, int argc,
+                              const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_question_ms(ErlNifEnv *env, int argc,
+                             const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_bind_to_quorum(ErlNifEnv *env, int argc,
+                                const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_peer_silent(ErlNifEnv *env, int argc,
                              const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_peer_watched(ErlNifEnv *env, int argc,

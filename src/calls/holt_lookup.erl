@@ -34,7 +34,8 @@ find({named, Sup, Registry, Name}) ->
 find({child, Sup, Id}) ->
     holt_arrival:process(Sup, Id);
 find({via, _Sup, Module, Name}) ->
-    try Module:whereis_name(Name) of
+    %% A request waits at the gate, where its timeout applies.
+    try holt_holder:without_waiting(fun() -> Module:whereis_name(Name) end) of
         Pid when is_pid(Pid) -> Pid;
         _ -> again
     catch

@@ -12,7 +12,7 @@
 
 -type target() :: {Kind :: module(), Address :: term()}.
 -type result() :: {ok, Reply :: term()} | {exit, Reason :: term()} | {invalid, holt_error:cause()}.
-%% `closed': nothing was sent, because the gate is closed or the node is suspect.
+%% `closed': nothing was sent, because the gate is closed or the node is suspect or in question.
 -type outcome() :: {ok, Reply :: term()} | {exit, Reason :: term()} | closed.
 
 %% `again': look for the process at once.  `pause': do so after a backoff, since no change will

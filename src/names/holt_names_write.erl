@@ -72,7 +72,7 @@ with_options(Options, Table, Do) ->
 start(#{registry := Registry, supervisor := Sup, start_ms := StartMs}, Name, Child) ->
     Began = holt_deadline:new(0),
     Try = fun() ->
-        case holt_read:living_holder(Registry, Name) of
+        case holt_holder:find(Registry, Name) of
             undefined -> with_quorum(started(holt_orders:start(Sup, Name, Child)), Sup);
             Pid when is_pid(Pid) -> {error, {already_registered, Pid}};
             Invalid -> Invalid

@@ -179,6 +179,14 @@ defmodule Holt.FromHorde.Registry do
   @doc false
   @spec whereis_name(Holt.Registry.name()) :: pid() | :undefined
   def whereis_name(name) do
+    found = holder(name)
+
+    if :holt_holder.is_in_question(found),
+      do: :holt_holder.await(fn -> holder(name) end, []),
+      else: found
+  end
+
+  defp holder(name) do
     case lookup(elem(name, 0), elem(name, 1)) do
       [{pid, _value}] -> pid
       [] -> :undefined
@@ -188,7 +196,7 @@ defmodule Holt.FromHorde.Registry do
   @doc false
   @spec send(Holt.Registry.name(), message) :: message when message: term()
   def send(name, message) do
-    case whereis_name(name) do
+    case holder(name) do
       :undefined -> :erlang.error(:badarg, [name, message])
       pid -> Kernel.send(pid, message)
     end

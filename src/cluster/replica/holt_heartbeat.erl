@@ -9,8 +9,8 @@
 %% It also notices when this node itself was paused ({@link holt_pause}), and notifies the
 %% supervisors and registries.
 %%
-%% The process never waits for a connection, and never closes one. It passes each lost one to
-%% {@link holt_reconnect}.
+%% The process never waits for a connection, and never closes one. It has {@link holt_reconnect}
+%% find out what a lost one means.
 -module(holt_heartbeat).
 
 -behaviour(gen_server).
@@ -37,8 +37,8 @@
 -type state() :: alive | suspect | silent.
 
 -record(data, {
-    silence_ms :: pos_integer() | infinity,
-    detector :: binary() | none,
+    silence_ms = infinity :: pos_integer() | infinity,
+    detector = none :: binary() | none,
     contacts = #{} :: #{node() => {state(), Contact :: binary()}},
     pinging = #{} :: #{node() => []},
     await_end :: fun(() -> ok),
@@ -46,7 +46,7 @@
     waking = none :: reference() | none,
     ticked = clocks() :: holt_pause:clocks(),
     peers = #{} :: holt_pause:peers(),
-    attempts = holt_reconnect:new() :: holt_reconnect:attempts()
+    questions :: holt_question:questions()
 }).
 
 %% @doc Starts the detector. After a pause, the node counts as waking until `AwaitEnd' has returned.
@@ -54,11 +54,11 @@
 start_link(AwaitEnd) ->
     gen_server:start_link({local, ?MODULE}, ?MODULE, AwaitEnd, [{spawn_opt, [{priority, high}]}]).
 
-%% @doc Creates the table of watched nodes, which belongs to the caller.
+%% @doc Creates the tables of watched nodes, which belong to the caller.
 -spec new_table() -> ok.
 new_table() ->
     ?TABLE = ets:new(?TABLE, [named_table, public, {read_concurrency, true}]),
-    ok.
+    holt_reconnect:new_table().
 
 %% @doc Returns the error in the application's `silence_ms', if there is one.
 -spec setting_errors() -> [{bad_setting, silence_ms, term(), Expected :: string()}].
@@ -164,13 +164,14 @@ init(AwaitEnd) ->
     ok = publish_suspects([]),
     true = ets:delete(?TABLE, ?CLOCK),
     self() ! tick,
-    ok = net_kernel:monitor_nodes(true, [{node_type, all}, nodedown_reason]),
+    ok = net_kernel:monitor_nodes(true, [{node_type, all}]),
+    Passive = #data{await_end = AwaitEnd, questions = holt_reconnect:init()},
     case silence_ms() of
         Ms when ?IS_SILENCE(Ms) ->
-            Data = #data{silence_ms = Ms, detector = holt_nif:detector(Ms), await_end = AwaitEnd},
+            Data = Passive#data{silence_ms = Ms, detector = holt_nif:detector(Ms)},
             {ok, lists:foldl(fun adopt/2, Data, ets:match_object(?TABLE, {'_', '_', '_'}))};
         _ ->
-            {ok, #data{silence_ms = infinity, detector = none, await_end = AwaitEnd}}
+            {ok, Passive}
     end.
 
 %% A restarted detector has lost its clock, so every node starts as alive.
@@ -191,8 +192,12 @@ handle_call(_Request, _From, Data) ->
 
 %% @private
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
-handle_cast({watch, Node}, #data{detector = Detector} = Data) when is_binary(Detector) ->
-    {noreply, add(Node, Data)};
+handle_cast({watch, Node}, #data{detector = Detector} = Data) ->
+    ok = holt_reconnect:note_member(Node),
+    case is_binary(Detector) of
+        true -> {noreply, add(Node, Data)};
+        false -> {noreply, Data}
+    end;
 handle_cast(_Request, Data) ->
     {noreply, Data}.
 
@@ -216,10 +221,12 @@ handle_info({clock, Node, Ms}, Data) when is_atom(Node), is_integer(Ms) ->
 handle_info({clock_jumped, Node, Ms}, Data) when is_atom(Node), is_integer(Ms) ->
     ok = holt_peer_clock:jumped(Node, Ms),
     {noreply, lose_clock(Node, Data)};
-%% A node that was suspended needs this time before it gets the takeovers.
-handle_info({nodeup, Node, _Info}, #data{peers = Peers} = Data) when is_map_key(Node, Peers) ->
-    ok = holt_peer_clock:send(Node),
-    {noreply, Data};
+handle_info({nodeup, Node, _Info}, #data{peers = Peers} = Data) ->
+    %% A node that was suspended needs this time before it gets the takeovers.
+    _ = is_map_key(Node, Peers) andalso holt_peer_clock:send(Node),
+    {noreply, ask(Node, back, Data)};
+handle_info({holt_reconnect, Node, Event}, Data) ->
+    {noreply, ask(Node, Event, Data)};
 handle_info(tick, #data{detector = none} = Data) ->
     lists:foreach(fun holt_peer_clock:send/1, nodes()),
     %% A pause still causes a failover if Erlang closes the connections.
@@ -231,11 +238,9 @@ handle_info({{pinged, Node}, _Monitor, process, _Pid, _Reason}, #data{pinging = 
     {noreply, Data#data{pinging = maps:remove(Node, Pinging)}};
 handle_info({awake, Monitor, process, _Pid, _Reason}, #data{waking = Monitor} = Data) ->
     {noreply, report_pause(Data#data{waking = none})};
-handle_info({nodedown, Node, Info}, #data{contacts = Contacts} = Before) ->
-    Data = lose_clock(Node, report_pause(Before)),
-    %% This has to follow the report of a pause, as the peer then sends its takeovers.
-    Reason = proplists:get_value(nodedown_reason, Info),
-    Attempts = holt_reconnect:node_down(Node, Reason, Data#data.attempts),
+handle_info({nodedown, Node, _Info}, #data{contacts = Contacts} = Before) ->
+    %% The dial has to follow the report of a pause, as the peer then sends its takeovers.
+    Data = ask(Node, lost, lose_clock(Node, report_pause(Before))),
     Row = ets:take(?TABLE, Node),
     ok = publish_suspects(suspects() -- [Node]),
     ok = holt_peer_clock:forget(Node),
@@ -243,7 +248,7 @@ handle_info({nodedown, Node, Info}, #data{contacts = Contacts} = Before) ->
     ok = holt_wait:wake(?MODULE, Node),
     %% The node may have reconnected while the replica processes still took it for silent.
     _ = [notify(Node, alive) || {_, silent, _} <- Row],
-    Left = Data#data{contacts = maps:remove(Node, Contacts), attempts = Attempts},
+    Left = Data#data{contacts = maps:remove(Node, Contacts)},
     {noreply, lists:foldl(fun add/2, Left, [Node || Row =/= []])};
 handle_info(_Other, Data) ->
     %% Includes the replies to pings, which have already counted as traffic.
@@ -251,6 +256,10 @@ handle_info(_Other, Data) ->
 
 %%--------------------------------------------------------------------
 %% Watching
+
+-spec ask(node(), holt_question:event(), #data{}) -> #data{}.
+ask(Node, Event, #data{questions = Questions} = Data) ->
+    Data#data{questions = holt_reconnect:handle(Node, Event, Questions)}.
 
 -spec add(node() | term(), #data{}) -> #data{}.
 add(Node, #data{detector = Detector, contacts = Contacts} = Data) ->
@@ -426,10 +435,4 @@ close_ms() ->
 
 -spec notify(node(), alive | woke | {silent, non_neg_integer()}) -> ok.
 notify(Node, Change) ->
-    _ = [
-        Replica ! {holt_node, Node, Change}
-     || {Name, _} <- holt_nif:instances(),
-        Replica <- [whereis(holt_remote:process_name(Name))],
-        is_pid(Replica)
-    ],
-    ok.
+    holt_remote:notify_replicas({holt_node, Node, Change}).

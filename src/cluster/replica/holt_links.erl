@@ -7,6 +7,7 @@
 %%   hello  --> its process is known, and watched
 %%   down   --> the process is missing, or the member has gone
 %%   part   --> the member has gone, its link with it
+%%   node_down --> the link has gone, and the member is in question ({@link holt_reconnect})
 %% '''
 %%
 %% A member on this node has no link: it is there while its process is.  One that distribution
@@ -21,7 +22,7 @@
 -module(holt_links).
 
 -export([new/1, meet/2, hello/4, refuse/3, refuse_release/4, down/3, part/2, alone/1]).
--export([node_silent/3, node_back/2]).
+-export([node_down/2, report_decided/1, node_silent/3, node_back/2]).
 -export([send/3, pack/3, is_lost/2, received/2, reload_loss/1]).
 -export([carry/2, put/3, take/2, brought/3, silent/2, is_carried/2]).
 -export([member/2, pid/2, members/1, nodes/1, processes/1, ungreeted/1]).
@@ -50,6 +51,8 @@
     monitors = #{} :: #{reference() => holt_nif:peer()},
     %% Monitors of processes on silent nodes. Removing one would block on the full connection.
     stale = #{} :: #{reference() => node()},
+    %% The nodes whose questions may be waiting for this instance.
+    questioned = [] :: ordsets:ordset(node()),
     %% Why who was refused, the last time that was said.
     noticed = #{} :: #{member() => atom()},
     %% What tests have get lost; in production nothing.
@@ -80,6 +83,7 @@ hello(Member, Pid, Bytes, #links{name = Name} = Links) ->
     case holt_nif:hello(Name, Member, Bytes) of
         Id when is_integer(Id) ->
             _ = holt_nif:peer_watched(Name, Id),
+            _ = holt_release:is_previous(node(Pid)) andalso holt_nif:peer_hasty(Name, Id),
             bind(Id, Pid, know(Id, Member, Links));
         {refused, policy} ->
             {false, refuse(policy, mismatch(Bytes, Links), Member, Links)};
@@ -220,15 +224,16 @@ unbind(Id, #links{peers = Peers, monitors = Monitors} = Links) ->
             }
     end.
 
-%% @doc A process has ended; false: none of ours.  Gone with its link, or ended in order:
-%% nothing to wait for.
+%% @doc A process has ended; false: none of ours.  One that has ended in order is not waited for.
 -spec down(reference(), Reason :: term(), links()) -> links() | false.
 down(Monitor, Reason, #links{name = Name, monitors = Monitors} = Links) ->
     case Monitors of
+        #{Monitor := Id} when Reason =:= noconnection ->
+            part_id(Id, connection, Links);
         #{Monitor := Id} ->
-            case Reason =:= noconnection orelse holt_exit_reason:is_orderly(Reason) of
+            case holt_exit_reason:is_orderly(Reason) of
                 true ->
-                    part_id(Id, Links);
+                    part_id(Id, link, Links);
                 false ->
                     _ = holt_nif:peer_down(Name, Id, replica),
                     unbind(Id, Links)
@@ -241,14 +246,35 @@ down(Monitor, Reason, #links{name = Name, monitors = Monitors} = Links) ->
 -spec part(member(), links()) -> links().
 part(Member, #links{ids = Ids} = Links) ->
     case Ids of
-        #{Member := Id} -> part_id(Id, Links);
+        #{Member := Id} -> part_id(Id, link, Links);
         #{} -> Links
     end.
 
--spec part_id(holt_nif:peer(), links()) -> links().
-part_id(Id, #links{name = Name} = Links) ->
-    _ = holt_nif:peer_down(Name, Id, link),
+-spec part_id(holt_nif:peer(), link | connection, links()) -> links().
+part_id(Id, What, #links{name = Name} = Links) ->
+    _ = holt_nif:peer_down(Name, Id, What),
     forget(Id, Links).
+
+%% @doc Drops the links to a node whose connection is lost.  Its members stay for now.
+-spec node_down(node(), links()) -> links().
+node_down(Node, #links{questioned = Questioned} = Links) ->
+    Drop = fun(Id, Acc) -> part_id(Id, connection, Acc) end,
+    Left = lists:foldl(Drop, node_back(Node, Links), ids_on(Node, Links)),
+    Left#links{questioned = ordsets:add_element(Node, Questioned)}.
+
+%% @doc Reports the lost nodes that the instance no longer waits for.  Call it after each poll.
+-spec report_decided(links()) -> links().
+report_decided(#links{questioned = []} = Links) ->
+    Links;
+report_decided(#links{name = Name, questioned = Questioned} = Links) ->
+    IsDecided = fun(Node) -> holt_nif:question_ms(Name, Node) =:= 0 end,
+    {Decided, Open} = lists:partition(IsDecided, Questioned -- erlang:nodes(connected)),
+    lists:foreach(fun holt_reconnect:note_decided/1, Decided),
+    Links#links{questioned = Open}.
+
+-spec ids_on(node(), links()) -> [holt_nif:peer()].
+ids_on(Node, #links{ids = Ids}) ->
+    [Id || {{_, At}, Id} <- maps:to_list(Ids), At =:= Node].
 
 -spec forget(holt_nif:peer(), links()) -> links().
 forget(Id, Links) ->
@@ -258,12 +284,12 @@ forget(Id, Links) ->
 
 %% @doc Drops the members on a node that is connected but silent.
 -spec node_silent(node(), LagMs :: non_neg_integer(), links()) -> links().
-node_silent(Node, LagMs, #links{name = Name, ids = Ids} = Links) ->
+node_silent(Node, LagMs, #links{name = Name} = Links) ->
     Drop = fun(Id, Acc) ->
         _ = holt_nif:peer_silent(Name, Id, LagMs),
         forget(Id, set_aside(Id, Acc))
     end,
-    lists:foldl(Drop, Links, [Id || {{_, At}, Id} <- maps:to_list(Ids), At =:= Node]).
+    lists:foldl(Drop, Links, ids_on(Node, Links)).
 
 -spec set_aside(holt_nif:peer(), links()) -> links().
 set_aside(Id, #links{peers = Peers, monitors = Monitors, stale = Stale} = Links) ->

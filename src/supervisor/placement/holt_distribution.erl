@@ -135,6 +135,11 @@ tune(Name, Min) ->
             Quorum = lists:max([quorum(Distribution, Members), Min | All ++ Said]),
             %% There may have been a supervisor by the name of what is no supervisor.
             _ = holt_nif:children_tune(Name, quorum, Quorum),
+            %% An entity has no record, and starts again as soon as its name is hidden.
+            _ = [
+                holt_nif:bind_to_quorum(Registry, Quorum > 0)
+             || #{names := #{registry := Registry}} <- [Config]
+            ],
             ok;
         _ ->
             ok

@@ -122,6 +122,21 @@ defmodule Holt.PreviousReleaseTest do
     end
   end
 
+  # The old nodes take its child over at once, and a wait for probe_ms would outlast the test.
+  @tag :extended
+  test "a new node that is cut off from old ones stops its children without waiting" do
+    options = %{name: Lab.Unique, distribution: :uniform_quorum, probe_ms: 600_000}
+    cluster = Lab.cluster(1, children: [:holt_supervisor.child_spec(options)], args: @old)
+    others = cluster.nodes ++ [Test.add_node(cluster, args: @old)]
+    new = Test.add_node(cluster, args: [])
+    Lab.ready([new | others], [Lab.Unique])
+    start(new, for(n <- 1..30, do: {:child, n}))
+    assert Lab.alive([new]) != []
+
+    :ok = Test.partition([new], others)
+    Lab.await(fn -> Lab.alive([new]) == [] and length(Lab.alive(others)) == 30 end)
+  end
+
   @tag :extended
   test "both releases send receipts for handoffs, and flush names on request" do
     supervisor = :holt_supervisor.child_spec(%{name: Lab.Unique, handoff: true})

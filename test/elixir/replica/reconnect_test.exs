@@ -38,24 +38,22 @@ defmodule Holt.ReconnectTest do
     Lab.ready(nodes)
   end
 
-  test "a peer that drops each connection gets five attempts" do
+  test "the attempts end if a peer drops each connection" do
     [a, b] = nodes(2)
+    Test.call(b, :erlang, :spawn, [Connections, :keep_dropping, [a]])
 
-    # An attempt that is cut short in its handshake has failed, so both ends must be up.
-    for _ <- 0..5 do
-      for {at, other} <- [{b, a}, {a, b}] do
-        Lab.await(fn -> Test.call(at, Node, :list, []) == [other] end)
-      end
+    # A count waits for the attempts that are under way.
+    Lab.await(fn ->
+      counts = fn -> for node <- [a, b], do: Test.call(node, Connections, :attempts, []) end
+      before = counts.()
+      0 not in before and Test.call(a, Node, :list, []) == [] and counts.() == before
+    end)
 
-      true = Test.call(b, Node, :disconnect, [a])
-    end
-
-    assert attempts(a, b) == 5
-    assert attempts(b, a) == 0
+    Lab.await(fn -> length(Test.call(a, Holt.Cluster, :members, [:holt_default])) == 1 end)
   end
 
   @tag :extended
-  test "a killed member gets one attempt, and one that has stopped holt gets none" do
+  test "a killed member gets two attempts, and one that has stopped holt gets none" do
     [a, stopped, without_holt, killed] = nodes(4)
     :ok = Test.shutdown(stopped)
     assert attempts(a, stopped) == 0
@@ -66,7 +64,7 @@ defmodule Holt.ReconnectTest do
     assert attempts(a, without_holt) == 0
 
     :ok = Test.kill(killed)
-    assert attempts(a, killed) == 1
+    assert attempts(a, killed) == 2
   end
 
   @tag :extended
@@ -81,7 +79,7 @@ defmodule Holt.ReconnectTest do
   test "without automatic connections, the nodes stay apart" do
     [a, b] = nodes(2, args: ~w(-kernel dist_auto_connect never)c)
     true = Test.call(b, Node, :disconnect, [a])
-    assert attempts(a, b) == 1
+    assert attempts(a, b) == 2
     # It would wait for an attempt that is under way.
     assert Test.call(a, :rpc, :call, [b, :erlang, :node, []]) == {:badrpc, :nodedown}
   end

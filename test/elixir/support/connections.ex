@@ -28,6 +28,31 @@ defmodule Lab.Connections do
     count
   end
 
+  @doc "Applies each `{m, f, a}` as soon as a node is lost, and sends a book `{mfa, result}`."
+  def at_nodedown(node, functions, book) do
+    caller = self()
+
+    for {m, f, a} = function <- functions do
+      spawn(fn ->
+        send(caller, Node.monitor(node, true))
+        receive do: ({:nodedown, ^node} -> send(book, {function, Lab.attempt(m, f, a)}))
+      end)
+
+      receive do: (true -> :ok)
+    end
+  end
+
+  @doc "Closes each connection to a node as soon as it is there."
+  def keep_dropping(node) do
+    :ok = :net_kernel.monitor_nodes(true)
+    drop(node)
+  end
+
+  defp drop(node) do
+    Node.disconnect(node)
+    receive do: ({:nodeup, ^node} -> drop(node))
+  end
+
   @doc "Starts a process that never reads its messages."
   def idle, do: spawn(Process, :sleep, [:infinity])
 end

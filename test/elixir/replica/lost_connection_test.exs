@@ -1,0 +1,141 @@
+# SPDX-License-Identifier: Apache-2.0
+defmodule Holt.LostConnectionTest do
+  @moduledoc "What happens to children and requests until it is known what a lost connection means."
+  use ExUnit.Case, async: true
+  alias Holt.Test
+  alias Lab.{Connections, Deploy}
+
+  @moduletag timeout: 180_000
+
+  # A question that was left to this time would outlast the test.
+  @patient %{probe_ms: 600_000}
+  @instances [:holt_default, Lab.Names, Lab.Unique, Lab.Dynamic, Lab.Tally]
+  @workers [named: 1, child: 1, via: 1]
+
+  for {count, tags} <- [{2, [extended: true]}, {3, []}] do
+    @tag tags
+    test "repeated resets restart nothing on #{count} nodes with OTP's default flags" do
+      nodes = start(unquote(count), prevent_overlapping_partitions: true)
+      for node <- nodes, do: :ok = Test.call(node, :global, :sync, [])
+      keys = for {node, n} <- Enum.with_index(nodes), do: start_workers(node, n)
+      keys = List.flatten(keys)
+      # A singleton has the default probe_ms, which a busy machine may exceed.
+      alive = fn -> nodes |> Lab.alive() |> Enum.filter(&(elem(&1, 0) in keys)) |> Enum.sort() end
+      before = alive.()
+      assert length(before) == length(keys)
+      clients = for node <- nodes, do: Lab.client(node, keys, {Deploy, :add, []})
+
+      for [a, b] <- nodes |> Stream.cycle() |> Stream.chunk_every(2) |> Enum.take(7) do
+        reset(nodes, a, b)
+      end
+
+      answered = for client <- clients, {key, op, :ok} <- Lab.results(client), do: {key, op}
+      assert alive.() == before
+      ops = Map.new(keys, &{&1, Test.call(hd(nodes), Deploy, :call, [&1, :ops])})
+      assert answered != [] and Enum.reject(answered, fn {key, op} -> ops[key][op] end) == []
+    end
+  end
+
+  test "requests and whereis_name wait for the answer, and timeouts and lookups do not" do
+    nodes = start(2)
+    {:ok, singleton} = Test.call(hd(nodes), Deploy, :start, [{:singleton, 1}])
+    {[killed], [a]} = Enum.split_with(nodes, &(&1 == node(singleton)))
+    start_workers(killed, 1)
+    :ok = Test.call(killed, Deploy, :add, [{:entity, 1}, :first])
+    targets = [singleton: 1, entity: 1] ++ @workers
+    for target <- targets, do: Test.call(a, Deploy, :call, [target, :ops])
+    via = Deploy.via(1)
+    dead = Test.call(a, GenServer, :whereis, [via])
+
+    casts = for to <- [1, via], do: {Holt, :cast, [to, {:add, to}]}
+    calls = for target <- targets, do: {Deploy, :add, [target, :call]}
+
+    finds = [
+      {GenServer, :whereis, [via]},
+      {Holt, :whereis_name, [1]},
+      {:holt_singleton, :whereis_name, [{:singleton, 1}]},
+      {Holt, :whereis_or_register_name, [1, Lab.Worker, :start_link, [[key: {:named, 1}]]]}
+    ]
+
+    book = Lab.book(a)
+    Test.call(a, Connections, :at_nodedown, [killed, casts ++ calls ++ finds, book])
+    # Every dial hangs, as one to a vanished address does.
+    :ok = Test.call(a, :sys, :suspend, [:net_kernel])
+    :ok = Test.kill(killed)
+    Lab.await(fn -> Enum.all?(casts, &List.keymember?(Lab.notes(book), &1, 0)) end)
+
+    assert [{^dead, _}] = Test.call(a, Holt.Registry, :lookup, [Lab.Names, 1])
+    assert Test.call(a, Holt.Registry, :lookup, [via]) == dead
+
+    for {m, f, arguments} <- [
+          {Holt, :call, [via, :ops, 10]},
+          {:holt_supervisor, :call, [Lab.Dynamic, via, :ops, 10]},
+          {Holt, :whereis_or_register_name, [1, Lab.Worker, :start_link, [[]], 10]}
+        ] do
+      assert Test.call(a, Lab, :attempt, [m, f, arguments]) == {:exit, :timeout}
+    end
+
+    :ok = Test.call(a, :sys, :resume, [:net_kernel])
+    Lab.await(fn -> length(Lab.notes(book)) == length(casts ++ calls ++ finds) end)
+    results = Map.new(Lab.notes(book))
+    assert Enum.reject(calls, &(results[&1] == :ok)) == []
+    assert for(find <- finds, on_node?(results[find], killed), do: find) == []
+    Lab.await(fn -> Test.call(a, Deploy, :ops, [{:named, 1}]) == %{1 => 1, :call => 1} end)
+    Lab.await(fn -> Test.call(a, Deploy, :ops, [{:via, 1}]) == %{via => 1, :call => 1} end)
+  end
+
+  test "a refusal hides the names of a registry, but not those of an instance with a quorum" do
+    default = Map.put(@patient, :distribution, :uniform_quorum)
+    registry = :holt_registry.child_spec(Map.put(@patient, :name, Lab.Names))
+    %{nodes: [a, b, _] = nodes} = Lab.cluster(3, default: default, children: [registry])
+    Lab.ready(nodes, [Lab.Names])
+    :ok = Test.kill(b)
+
+    members = &Keyword.values(Test.call(a, :holt_nif, :members, [&1]))
+    Lab.await(fn -> b not in members.(Lab.Names) end)
+    Test.call(a, :sys, :get_state, [:holt_heartbeat])
+
+    for instance <- [:holt_default, :"holt_default.processes"] do
+      Test.call(a, :sys, :get_state, [:holt_remote.process_name(instance)])
+      assert b in members.(instance)
+    end
+  end
+
+  defp start(count, options \\ []) do
+    local = Map.put(@patient, :distribution, :local)
+    worker = {Lab.Worker, :start_link, [[key: {:singleton, 1}]]}
+
+    children = [
+      :holt_registry.child_spec(Map.put(@patient, :name, Lab.Names)),
+      :holt_supervisor.child_spec(Map.put(local, :name, Lab.Unique)),
+      :holt_supervisor.child_spec(Map.put(local, :name, Lab.Dynamic)),
+      :holt_entity.child_spec(Lab.Tally, %{distribution: :local}),
+      :holt_singleton.child_spec(%{child: %{id: {:singleton, 1}, start: worker}})
+    ]
+
+    %{nodes: nodes} = Lab.cluster(count, [default: local, children: children] ++ options)
+    for node <- nodes, do: {:ok, _} = Test.call(node, Deploy, :start, [{:singleton, 1}])
+    Lab.ready(nodes, @instances)
+  end
+
+  defp start_workers(node, n) do
+    keys = for {kind, _} <- @workers, do: {kind, n}
+    for key <- keys, do: assert(on_node?(Test.call(node, Deploy, :start, [key]), node))
+    for name <- @instances, do: :ok = Test.call(node, :holt_replica, :barrier, [name, 60_000])
+    keys
+  end
+
+  # A connection that is closed again at once is taken for part of a storm, so these have to last.
+  defp reset(nodes, a, b) do
+    socket = fn -> Test.call(a, Connections, :socket, [b]) end
+    before = socket.()
+    Test.call(a, Connections, :reset, [b])
+    Lab.await(fn -> socket.() not in [before, nil] end)
+    Process.sleep(700)
+    others = length(nodes) - 1
+    Lab.await(fn -> Enum.all?(nodes, &(length(Test.call(&1, Node, :list, [])) == others)) end)
+  end
+
+  defp on_node?({:ok, pid}, node), do: on_node?(pid, node)
+  defp on_node?(found, node), do: found not in [nil, :undefined] and node(found) == node
+end
