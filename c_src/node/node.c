@@ -223,10 +223,17 @@ on_down(void *user, struct dist_peer *peer, const char *reason)
   if (node->server != NULL) {
     server_peer_down(node->server, peer);
   }
+  const char *const name = dist_peer_node(peer);
+  const struct term_slice slice = term_slice(name, strlen(name));
+  bool is_in_question = false;
   for (size_t i = 0; i < node->instances_count; i++) {
     instance_peer_down(node->instances[i], peer);
+    is_in_question |= instance_awaits_node(node->instances[i], slice);
   }
-  dialler_down(node->dialler, dist_peer_node(peer));
+  if (is_in_question) {
+    on_node_seen(node, slice); /* So far it may always have dialled this one. */
+  }
+  dialler_down(node->dialler, name, is_in_question);
 }
 
 static void
@@ -242,7 +249,11 @@ static void
 on_dial_failed(void *user, const char *name, const char *reason)
 {
   struct node *const node = user;
-  dialler_failed(node->dialler, name, reason);
+  if (dialler_failed(node->dialler, name, reason)) {
+    for (size_t i = 0; i < node->instances_count; i++) {
+      instance_node_refused(node->instances[i], term_slice(name, strlen(name)));
+    }
+  }
 }
 
 static void

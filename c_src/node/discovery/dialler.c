@@ -8,6 +8,11 @@
 #define BACKOFF_MS_MIN 100u
 #define BACKOFF_MS_MAX 5000u
 
+/* One dial may fail only because the node is still closing the old connection.
+ * A node that drops each connection gets no urgent dials. */
+#define URGENT_DIALS 2u
+#define URGENT_PAUSE_MS 1000u
+
 #define NODE_BYTES_MAX HOLT_ETF_ATOM_BYTES_MAX
 
 enum wanted_state {
@@ -20,7 +25,9 @@ struct wanted {
   struct wanted *next;
   enum wanted_state state;
   bool always;
-  bool told; /* Of its failing, once. */
+  bool told;              /* Of its failing, once. */
+  unsigned urgent_dials;  /* Those that have yet to fail. */
+  uint64_t urgent_due_ms; /* There are no new ones before then. */
   uint64_t due_ms;
   uint64_t backoff_ms;
   uint64_t failing_since_ms;
@@ -109,6 +116,10 @@ postpone(struct dialler *dialler, struct wanted *wanted)
   uint8_t jitter = 0;
   (void)uv_random(NULL, NULL, &jitter, sizeof jitter, 0, NULL);
   wanted->state = WANTED_WAITING;
+  if (wanted->urgent_dials > 0) {
+    wanted->due_ms = now_ms(dialler);
+    return;
+  }
   wanted->due_ms =
     now_ms(dialler) + wanted->backoff_ms + wanted->backoff_ms * jitter / 1024;
   wanted->backoff_ms *= 2;
@@ -133,6 +144,7 @@ dial_due(uv_timer_t *timer)
       }
       wanted->state = rv == HOLT_ERR_EXISTS ? WANTED_UP : WANTED_DIALLED;
       if (rv == HOLT_ERR_NOMEM) {
+        wanted->urgent_dials = 0;
         postpone(dialler, wanted);
       }
     }
@@ -213,24 +225,31 @@ dialler_up(struct dialler *dialler, const char *node)
 }
 
 void
-dialler_down(struct dialler *dialler, const char *node)
+dialler_down(struct dialler *dialler, const char *node, bool is_urgent)
 {
   struct wanted *const wanted = *find(dialler, node, strlen(node));
   if (wanted != NULL) {
     wanted->failing_since_ms = now_ms(dialler);
+    wanted->urgent_dials = 0;
+    if (is_urgent && now_ms(dialler) >= wanted->urgent_due_ms) {
+      wanted->urgent_dials = URGENT_DIALS;
+      wanted->urgent_due_ms = now_ms(dialler) + URGENT_PAUSE_MS;
+    }
     postpone(dialler, wanted);
     schedule(dialler);
   }
 }
 
-void
+bool
 dialler_failed(struct dialler *dialler, const char *node, const char *reason)
 {
   struct wanted **const link = find(dialler, node, strlen(node));
   struct wanted *const wanted = *link;
   if (wanted == NULL || wanted->state != WANTED_DIALLED) {
-    return;
+    return false;
   }
+  wanted->urgent_dials -= wanted->urgent_dials > 0 ? 1 : 0;
+  const bool is_refusal = wanted->urgent_dials == 0;
   if (wanted->told) {
     log_debug("cannot reach %s: %s", node, reason);
   } else {
@@ -245,6 +264,7 @@ dialler_failed(struct dialler *dialler, const char *node, const char *reason)
     postpone(dialler, wanted);
   }
   schedule(dialler);
+  return is_refusal;
 }
 
 static void

@@ -9,6 +9,9 @@
  *                 |       |       |           |     |
  *               dial    dial    dial        dial  dial      (and some jitter)
  *
+ * If instances wait to learn what the loss means, two urgent dials come first,
+ * without a pause.  A node refuses if a dial fails and no urgent one is left.
+ *
  * A node of which we were only told is given up after DIALLER_GIVE_UP_MS; when
  * it comes back, whoever meets it tells us again.
  *
@@ -43,8 +46,10 @@ void dialler_start(struct dialler *dialler);
 
 /* What became of it. */
 void dialler_up(struct dialler *dialler, const char *node);
-void dialler_down(struct dialler *dialler, const char *node);
-void dialler_failed(struct dialler *dialler, const char *node,
+void dialler_down(struct dialler *dialler, const char *node, bool is_urgent);
+
+/* Returns whether that counts as a refusal. */
+bool dialler_failed(struct dialler *dialler, const char *node,
                     const char *reason);
 
 /* Free it, when the loop has closed its timer. */

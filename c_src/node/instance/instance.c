@@ -426,7 +426,7 @@ instance_peer_up(struct instance *instance, struct dist_peer *peer)
 
 /* The member is gone: its link, or it said so. */
 static void
-link_part(struct instance *instance, struct link *link)
+link_part(struct instance *instance, struct link *link, enum holt_down down)
 {
   const struct holt_time time = instance_now(instance);
   inbox_finish(&instance->inbox, &time);
@@ -434,8 +434,7 @@ link_part(struct instance *instance, struct link *link)
     log_info("%s on %s left", instance->name, dist_peer_node(link->node));
   }
   if (link->known) {
-    holt_replica_peer_down(instance->replica, link->peer, HOLT_DOWN_LINK,
-                           &time);
+    holt_replica_peer_down(instance->replica, link->peer, down, &time);
     link->known = false;
   }
   link_unbind(instance, link);
@@ -447,8 +446,23 @@ instance_peer_down(struct instance *instance, struct dist_peer *peer)
 {
   struct link *const link = link_of(instance, peer);
   if (link != NULL) {
-    link_part(instance, link);
+    link_part(instance, link, HOLT_DOWN_CONNECTION);
     *link = instance->links[--instance->links_count];
+  }
+}
+
+bool
+instance_awaits_node(const struct instance *instance, struct term_slice node)
+{
+  return instance->is_typed &&
+         holt_replica_question_ms(instance->replica, node.bytes, node.size) > 0;
+}
+
+void
+instance_node_refused(struct instance *instance, struct term_slice node)
+{
+  if (instance_awaits_node(instance, node)) {
+    holt_replica_node_refused(instance_edit(instance), node.bytes, node.size);
   }
 }
 
@@ -486,11 +500,11 @@ instance_monitor_down(struct instance *instance, struct dist_peer *peer,
     return;
   }
   if (term_is_atom(reason, "noconnection")) {
-    link_part(instance, link);
+    link_part(instance, link, HOLT_DOWN_CONNECTION);
     return;
   }
   if (is_orderly(reason)) {
-    link_part(instance, link);
+    link_part(instance, link, HOLT_DOWN_LINK);
   } else {
     log_info("%s on %s lost its replica process; waiting for a restart",
              instance->name, dist_peer_node(peer));
@@ -586,7 +600,7 @@ keep_to_roll(struct instance *instance, const struct dist_peer *from)
     struct link *const link = &instance->links[i];
     if (!may_meet(instance, link->node)) {
       if (link->known || link->pid != NULL) {
-        link_part(instance, link);
+        link_part(instance, link, HOLT_DOWN_LINK);
       }
       continue;
     }
@@ -640,7 +654,7 @@ take_leave(struct instance *instance, const struct dist_peer *peer,
   }
   if (link != NULL && link->pid != NULL &&
       term_slice_equal(pid, term_slice(link->pid, link->pid_size))) {
-    link_part(instance, link);
+    link_part(instance, link, HOLT_DOWN_LINK);
   }
   return true;
 }

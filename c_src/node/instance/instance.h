@@ -83,6 +83,12 @@ const char *instance_name(const struct instance *instance);
 /* Events. */
 void instance_peer_up(struct instance *instance, struct dist_peer *peer);
 void instance_peer_down(struct instance *instance, struct dist_peer *peer);
+
+/* A lost connection opens a question: core/sync/question.h.  These return
+ * whether it is open, and report that the node refuses a new connection. */
+bool instance_awaits_node(const struct instance *instance,
+                          struct term_slice node);
+void instance_node_refused(struct instance *instance, struct term_slice node);
 /* The node stays connected: instance_peer_up() follows when it is back. */
 void instance_peer_silent(struct instance *instance, struct dist_peer *peer,
                           uint64_t lag_ms);

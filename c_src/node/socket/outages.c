@@ -4,7 +4,10 @@
  * The replicas hide the keys of such a node, so a relay elsewhere would drop
  * the messages.  They wait until the node is back or the key has a new holder.
  * An entity on a silent node is not waited for, because a request to another
- * node starts it. */
+ * node starts it.
+ *
+ * All requests wait while the connection to the holder's node is in question,
+ * and no relay can take them. */
 #include "socket/lane.h"
 
 #include <assert.h>
@@ -117,13 +120,40 @@ outage_lasts(struct lane *lane)
   return lane->is_home_silent;
 }
 
+struct suspicion {
+  uint64_t actor;
+  bool is_suspect;
+};
+
+static void
+find_suspect(void *user, const struct holt_actor_info *actor)
+{
+  struct suspicion *const suspicion = user;
+  suspicion->is_suspect |=
+    actor->actor == suspicion->actor && actor->sight == HOLT_SIGHT_SUSPECT;
+}
+
+/* A relay waits by itself, if its node has lost the holder's too. */
+static bool
+is_in_question(const struct errand *errand, const struct choice *choice)
+{
+  if (choice->relay != NULL || choice->remote_actor == 0) {
+    return false;
+  }
+  struct suspicion suspicion = { .actor = choice->remote_actor };
+  holt_replica_actors(instance_replica(errand->instance), find_suspect,
+                      &suspicion);
+  return suspicion.is_suspect;
+}
+
 /* The daemon may show the key for longer than the other nodes do. */
 bool
 outage_holds(struct errand *errand, const struct choice *choice)
 {
   struct lane *const lane = errand->lane;
-  return outage_lasts(lane) && errand->instance != NULL &&
-         (!choice->is_known || choice->holder == lane->home);
+  return (outage_lasts(lane) && errand->instance != NULL &&
+          (!choice->is_known || choice->holder == lane->home)) ||
+         is_in_question(errand, choice);
 }
 
 void

@@ -1,5 +1,5 @@
 %% SPDX-License-Identifier: Apache-2.0
-%% @doc The casts of C programs through a graceful restart of all nodes.
+%% @doc The casts of C programs through a graceful restart of all nodes, or a lost connection.
 %%
 %% This module is an entity type and a singleton.  Both log their casts.
 -module(holt_cnode_restart_SUITE).
@@ -18,7 +18,8 @@ suite() -> [{timetrap, {minutes, 5}}].
 
 all() ->
     Extended = [a_backlog_outlasts_the_only_node, a_backlog_outlasts_all_nodes],
-    [casts_outlast_the_only_node | holt_ct:extended(Extended)].
+    [casts_outlast_the_only_node, requests_wait_for_a_lost_connection] ++
+        holt_ct:extended(Extended).
 
 init_per_suite(Config) -> holt_ct_daemon:init_suite(holt_ct_daemon:init_case(?TYPE, Config)).
 end_per_suite(_Config) -> ok.
@@ -85,9 +86,38 @@ backlog_after_restart(Count, Config) ->
     stop(C, World),
     Log.
 
+%% A wait for the daemon's `probe_ms' would outlast the test.
+requests_wait_for_a_lost_connection(Config) ->
+    World = start(1, [], ["--option=probe_ms=600000"], Config),
+    #{nodes := [Node], path := Path, daemon := Daemon} = World,
+    [C, Reader] = [attach(Path) || _ <- "12"],
+    Start = {gen_server, start_link, [?MODULE, named, []]},
+    {ok, Pid} = call(Node, holt, register, [line, Start]),
+    Whereis = fun() -> run(Reader, whereis, 'Holt', line, null) end,
+    holt_ct:wait_until(fun() -> element(1, Whereis()) =:= ok end, ?WAIT_MS),
+
+    %% The node accepts no connection meanwhile.
+    ok = call(Node, sys, suspend, [net_kernel]),
+    Sockets = call(Node, erlang, system_info, [dist_ctrl]),
+    Socket = proplists:get_value(holt_test_daemon:node_of(Daemon), Sockets),
+    true = call(Node, erlang, port_close, [Socket]),
+    _ = holt_daemon:await_line("holt_default on .* left", Daemon),
+    {ok, _, Call} = run(C, call_async, 'Holt', line, log),
+    ?assertMatch({ok, Pid, _}, Whereis()),
+    ok = call(Node, sys, resume, [net_kernel]),
+    ?assertEqual({reply, Call, []}, next(C)),
+
+    ok = holt_test:kill(Node),
+    holt_ct:wait_until(fun() -> element(1, Whereis()) =:= not_found end, ?WAIT_MS),
+    holt_ct_program:stop(Reader),
+    stop(C, World).
+
 %%--------------------------------------------------------------------
 
 start(Count, Children, Config) ->
+    start(Count, Children, [], Config).
+
+start(Count, Children, Flags, Config) ->
     Store = holt_ct_sqlite:store(holt_ct_sqlite:new_path(Config)),
     Type = holt_entity:child_spec(?TYPE, #{store => Store, settle_ms => 100}),
     Driver = filelib:wildcard("/usr/lib/erlang/lib/p1_sqlite3*/ebin"),
@@ -99,7 +129,8 @@ start(Count, Children, Config) ->
             cookie => holt_ct
         }),
     Path = holt_ct_program:socket_path(),
-    Daemon = holt_ct_program:start_daemon(Config, Path, Nodes, ["--no-vote", "--instance=Holt"]),
+    AllFlags = ["--no-vote", "--instance=Holt" | Flags],
+    Daemon = holt_ct_program:start_daemon(Config, Path, Nodes, AllFlags),
     World = #{nodes => Nodes, cluster => Cluster, daemon => Daemon, path => Path},
     await_members(World),
     World.
