@@ -12,10 +12,10 @@
  *
  * A vouch does not end it, because the voucher may be lost next.
  *
- * While one suspect is held, the others stay too, for at most one more probe_ms.
- * It may come back and vouch for them.  And a node that is cut off must lose its
- * members all at once: it would take over the children of the first one, and
- * count the others as its majority.
+ * While one suspect is held, the others stay too, for at most another probe_ms.
+ * It may come back and vouch for them.  And a node that is cut off must lose
+ * its members all at once.  Otherwise it would take over the children of the
+ * first one, and count the others as its majority.
  *
  * With a quorum, a minority stops its children only when its holds have ended.
  * So such a replica ignores refusals, since the dials of the other side may

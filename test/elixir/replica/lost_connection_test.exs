@@ -11,18 +11,16 @@ defmodule Holt.LostConnectionTest do
   @patient %{probe_ms: 600_000}
   @instances [:holt_default, Lab.Names, Lab.Unique, Lab.Dynamic, Lab.Tally]
   @workers [named: 1, child: 1, via: 1]
+  @init {Lab.Worker, :init, 1}
 
   for {count, tags} <- [{2, [extended: true]}, {3, []}] do
     @tag tags
     test "repeated resets restart nothing on #{count} nodes with OTP's default flags" do
-      nodes = start(unquote(count), prevent_overlapping_partitions: true)
+      nodes = start(unquote(count), [], prevent_overlapping_partitions: true)
       for node <- nodes, do: :ok = Test.call(node, :global, :sync, [])
       keys = for {node, n} <- Enum.with_index(nodes), do: start_workers(node, n)
       keys = List.flatten(keys)
-      # A singleton has the default probe_ms, which a busy machine may exceed.
-      alive = fn -> nodes |> Lab.alive() |> Enum.filter(&(elem(&1, 0) in keys)) |> Enum.sort() end
-      before = alive.()
-      assert length(before) == length(keys)
+      for node <- nodes, do: Test.call(node, :erlang, :trace_pattern, [@init, true, [:call_count]])
       clients = for node <- nodes, do: Lab.client(node, keys, {Deploy, :add, []})
 
       for [a, b] <- nodes |> Stream.cycle() |> Stream.chunk_every(2) |> Enum.take(7) do
@@ -30,15 +28,19 @@ defmodule Holt.LostConnectionTest do
       end
 
       answered = for client <- clients, {key, op, :ok} <- Lab.results(client), do: {key, op}
-      assert alive.() == before
+      starts = for node <- nodes, do: Test.call(node, :erlang, :trace_info, [@init, :call_count])
+      assert Enum.uniq(starts) == [call_count: 0]
       ops = Map.new(keys, &{&1, Test.call(hd(nodes), Deploy, :call, [&1, :ops])})
       assert answered != [] and Enum.reject(answered, fn {key, op} -> ops[key][op] end) == []
     end
   end
 
   test "requests and whereis_name wait for the answer, and timeouts and lookups do not" do
-    nodes = start(2)
-    {:ok, singleton} = Test.call(hd(nodes), Deploy, :start, [{:singleton, 1}])
+    nodes = start(2, [Deploy.singleton(1)], [])
+
+    [{:ok, singleton}, _] =
+      for node <- nodes, do: Test.call(node, Deploy, :start, [{:singleton, 1}])
+
     {[killed], [a]} = Enum.split_with(nodes, &(&1 == node(singleton)))
     start_workers(killed, 1)
     :ok = Test.call(killed, Deploy, :add, [{:entity, 1}, :first])
@@ -48,7 +50,7 @@ defmodule Holt.LostConnectionTest do
     dead = Test.call(a, GenServer, :whereis, [via])
 
     casts = for to <- [1, via], do: {Holt, :cast, [to, {:add, to}]}
-    calls = for target <- targets, do: {Deploy, :add, [target, :call]}
+    calls = for target <- targets, do: {Deploy, :call, [target, {:add, :call}]}
 
     finds = [
       {GenServer, :whereis, [via]},
@@ -101,20 +103,17 @@ defmodule Holt.LostConnectionTest do
     end
   end
 
-  defp start(count, options \\ []) do
-    local = Map.put(@patient, :distribution, :local)
-    worker = {Lab.Worker, :start_link, [[key: {:singleton, 1}]]}
+  defp start(count, more, options) do
+    local = Map.merge(@patient, %{distribution: :local, redistribution: :passive})
 
     children = [
       :holt_registry.child_spec(Map.put(@patient, :name, Lab.Names)),
       :holt_supervisor.child_spec(Map.put(local, :name, Lab.Unique)),
       :holt_supervisor.child_spec(Map.put(local, :name, Lab.Dynamic)),
-      :holt_entity.child_spec(Lab.Tally, %{distribution: :local}),
-      :holt_singleton.child_spec(%{child: %{id: {:singleton, 1}, start: worker}})
+      :holt_entity.child_spec(Lab.Tally, %{distribution: :local}) | more
     ]
 
     %{nodes: nodes} = Lab.cluster(count, [default: local, children: children] ++ options)
-    for node <- nodes, do: {:ok, _} = Test.call(node, Deploy, :start, [{:singleton, 1}])
     Lab.ready(nodes, @instances)
   end
 

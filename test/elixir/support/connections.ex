@@ -48,9 +48,10 @@ defmodule Lab.Connections do
     drop(node)
   end
 
+  # A disconnection has no effect while net_kernel has yet to note the connection.
   defp drop(node) do
-    Node.disconnect(node)
-    receive do: ({:nodeup, ^node} -> drop(node))
+    if node in Node.list(), do: Node.disconnect(node), else: receive(do: ({:nodeup, ^node} -> :ok))
+    drop(node)
   end
 
   @doc "Starts a process that never reads its messages."

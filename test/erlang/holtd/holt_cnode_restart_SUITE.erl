@@ -92,7 +92,7 @@ requests_wait_for_a_lost_connection(Config) ->
     #{nodes := [Node], path := Path, daemon := Daemon} = World,
     [C, Reader] = [attach(Path) || _ <- "12"],
     Start = {gen_server, start_link, [?MODULE, named, []]},
-    {ok, Pid} = call(Node, holt, register, [line, Start]),
+    {ok, Pid} = call(Node, holt, register, [line, Start, []]),
     Whereis = fun() -> run(Reader, whereis, 'Holt', line, null) end,
     holt_ct:wait_until(fun() -> element(1, Whereis()) =:= ok end, ?WAIT_MS),
 
