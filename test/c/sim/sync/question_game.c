@@ -18,8 +18,8 @@
 #include "sim_runs.h"
 
 #define CHILDREN 12u
-#define STEP_MS 5u
-#define DELAY_MS 10u
+#define STEP_MS UINT64_C(5)
+#define DELAY_MS UINT64_C(10)
 #define NOTICE_MS 80u /* Both ends know of a closed connection by then. */
 #define STOP_MS 20u
 #define OVERLAP_MS (NOTICE_MS + STOP_MS + 4 * DELAY_MS)
