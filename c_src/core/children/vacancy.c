@@ -414,6 +414,19 @@ hold_for_silent(const struct holt_replica *replica,
   }
 }
 
+/* One whose connections have closed stops them when its questions are settled:
+ * sync/question.h. */
+static void
+hold_for_questions(const struct holt_replica *replica,
+                   const struct holt_actor *actor)
+{
+  const struct holt_presence *const presence = holt_presence_of(actor);
+  if (replica->is_quorum_bound && holt_is_member(actor) && !presence->paused &&
+      replica->mono_ms < presence->stopped_ms) {
+    line_begin(&holt_children_actor(actor)->vacancy, presence->stopped_ms);
+  }
+}
+
 static uint64_t
 due_ms(const struct holt_replica *replica, const struct holt_vacancy *vacancy)
 {
@@ -546,6 +559,7 @@ holt__vacancies_look(struct holt_replica *replica, const struct holt_time *now)
        actor = actor->next) {
     if (!holt_children_actor(actor)->there) {
       hold_for_silent(replica, actor);
+      hold_for_questions(replica, actor);
       vacancy_look(replica, &holt_children_actor(actor)->vacancy, actor);
     }
   }
@@ -559,6 +573,7 @@ holt_children_quorum(struct holt_replica *replica, uint32_t quorum)
 {
   holt_children_of(replica)->quorum = quorum;
   replica->needs_quorum = quorum > 1;
+  holt_replica_bind_to_quorum(replica, quorum != 0);
 }
 
 bool
