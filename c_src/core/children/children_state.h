@@ -10,6 +10,7 @@
  *     settling.c   a member settles its own claims after a netsplit
  *     exposure.c   which unconfirmed claims may have missed another side
  *     rank.c       the names of a child rank as its claim does
+ *     marks.c      revoked starts and dropped children
  *     tally.c      records are counted by owner and class
  *     waking.c     a member that was paused gives way to its successors
  *
@@ -55,7 +56,8 @@ enum holt_cause {
   /* Likewise; it has become ours just now, or is no more. */
   HOLT_CAUSE_CHANGED,
   /* As CHANGED; a majority has confirmed a takeover that began without one. */
-  HOLT_CAUSE_PROMOTED
+  HOLT_CAUSE_PROMOTED,
+  HOLT_CAUSE_RANK /* Only its names are concerned. */
 };
 
 /* An id in a queue. */
@@ -134,6 +136,26 @@ struct holt_exposure {
   uint64_t shared_stamp; /* All members of the reunion knew those before. */
 };
 
+/* rank.c.  The local claims that may be from an unnoticed netsplit. */
+struct holt_reranking {
+  bool is_wanted;  /* The next look at all records announces them, */
+  bool is_running; /* or the one under way. */
+  uint64_t stamp;  /* They are not newer than this. */
+  uint64_t acked;  /* The lost members have the local writes up to here. */
+};
+
+/* marks.c.  The numbers are part of the replicated keys. */
+enum holt_mark_type {
+  HOLT_MARK_REVOKED = 0,
+  HOLT_MARK_DROPPED = 1,
+  HOLT_MARK_TYPES
+};
+
+struct holt_marks {
+  size_t counts[HOLT_MARK_TYPES];
+  uint64_t cursor; /* Of the search for an old one. */
+};
+
 /* tally.c */
 struct holt_tally_slot {
   uint64_t owner;
@@ -200,6 +222,8 @@ struct holt_children {
 
   struct holt_settling settling;
   struct holt_exposure exposure;
+  struct holt_reranking reranking;
+  struct holt_marks marks;
   struct holt_tallies tallies;
   uint64_t poll_ms; /* The last poll asked for another by then. */
 
@@ -260,6 +284,14 @@ bool holt__gift_is_disputed(struct holt_replica *replica,
 /* Take over a child that is known, as it is.  As holt_child_run(). */
 int holt__child_take(struct holt_replica *replica, const struct holt_time *now,
                      const struct holt_child *child);
+
+/*--------------------------------------------------------------------
+ * marks.c */
+
+/* Implements holt_map_hooks.anchored. */
+void holt__marks_anchored(struct holt_replica *replica,
+                          const struct holt_map_entry *entry, size_t before,
+                          size_t now);
 
 /*--------------------------------------------------------------------
  * tally.c */
@@ -452,6 +484,14 @@ bool holt__slept_through(const struct holt_replica *replica,
                          const struct holt_map_entry *rival);
 
 /* rank.c */
+
+/* This member has noticed a netsplit, which may have begun after the local
+ * write `acked`. */
+void holt__rank_noticed(struct holt_replica *replica, uint64_t acked);
+
+/* Whether the names of this local child may have been ranked without that. */
+bool holt__rank_is_outdated(const struct holt_replica *replica,
+                            const struct holt_view *view, bool is_confirmed);
 
 /* Whether a move has to outrank takeovers by a minority (claim.h). */
 bool holt__move_needs_lead(const struct holt_replica *replica);

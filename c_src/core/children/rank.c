@@ -11,7 +11,9 @@
  *             claims without one
  *     FIRST   likewise, for a child that has never changed its owner
  *
- * While all members are present there is no other copy to rank against. */
+ * While all members are present there is no other copy to rank against.  But a
+ * netsplit is noticed seconds after it has begun.  So the children that may
+ * have started in between are ranked again then, on both sides. */
 #include "children/children_state.h"
 
 static bool
@@ -79,6 +81,32 @@ holt_child_rank(const struct holt_replica *replica, const uint8_t *id,
   }
   return (struct holt_rank){ .type = HOLT_RANK_EPOCH,
                              .number = holt_claim_owners(&claim) };
+}
+
+void
+holt__rank_noticed(struct holt_replica *replica, uint64_t acked)
+{
+  struct holt_reranking *const reranking =
+    &holt_children_of(replica)->reranking;
+  const bool is_pending = reranking->is_wanted || reranking->is_running;
+  reranking->acked = is_pending ? holt_earlier(reranking->acked, acked) : acked;
+  reranking->stamp = replica->clock.last;
+  reranking->is_wanted = !holt_mutant(RANKED_UNAWARE);
+  holt__duties_look(replica, HOLT_SAY_NEWS);
+}
+
+/* Without a majority, a confirmed claim is from before the netsplit.  With one,
+ * so is a claim that the lost members have acknowledged. */
+bool
+holt__rank_is_outdated(const struct holt_replica *replica,
+                       const struct holt_view *view, bool is_confirmed)
+{
+  const struct holt_children *const children = holt_children_of(replica);
+  const struct holt_reranking *const reranking = &children->reranking;
+  if (!reranking->is_running || view->stamp > reranking->stamp) {
+    return false;
+  }
+  return !is_confirmed || (!children->minority && view->seq > reranking->acked);
 }
 
 /* A member that has returned is present before its takeovers arrive. */

@@ -472,6 +472,9 @@ actor_look(struct holt_replica *replica, struct holt_actor *actor)
   if (state->was_absent && is_there(actor)) {
     holt__settling_returned(replica);
   }
+  if (state->there && holt_is_member(actor)) {
+    holt__rank_noticed(replica, state->map.applied);
+  }
   state->known = true;
   state->there = is_there(actor);
   state->was_absent = state->was_absent || !state->there;

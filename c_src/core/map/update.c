@@ -111,6 +111,34 @@ notify(struct holt_replica *replica, const struct holt_map_entry *before,
   replica->watch(replica->watch_user, &change);
 }
 
+static size_t
+count_anchors(const struct holt_entries *entries,
+              const struct holt_siblings *siblings)
+{
+  size_t anchors = 0;
+  for (size_t i = 0; i < siblings->count; i++) {
+    if (holt_entry_at(entries, siblings->visible[i])->type ==
+        HOLT_ENTRY_ANCHOR) {
+      anchors++;
+    }
+  }
+  return anchors;
+}
+
+static void
+notify_anchors(struct holt_replica *replica, const struct update *update)
+{
+  const struct holt_entries *const entries = holt_entries_of(replica);
+  const size_t before = count_anchors(entries, update->before);
+  const size_t now = count_anchors(entries, &update->after);
+  if (before != now) {
+    const uint32_t ref =
+      now > 0 ? update->after.visible[0] : update->before->visible[0];
+    holt_map_hooks(replica)->anchored(replica, holt_entry_at(entries, ref),
+                                      before, now);
+  }
+}
+
 static void
 update_commit(struct holt_replica *replica, const struct update *update)
 {
@@ -128,6 +156,9 @@ update_commit(struct holt_replica *replica, const struct update *update)
     holt__map_winner(replica, &update->after);
   if (before != now) {
     notify(replica, before, now);
+  }
+  if (holt_map_hooks(replica) != NULL) {
+    notify_anchors(replica, update);
   }
   for (size_t i = 0; i < update->before->count; i++) {
     if (!survives(update, update->before->visible[i])) {
@@ -225,14 +256,8 @@ static bool
 has_excess_anchors(const struct holt_entries *entries,
                    const struct holt_siblings *siblings)
 {
-  size_t anchors = 0;
-  for (size_t i = 0; i < siblings->count && is_crowded(siblings); i++) {
-    if (holt_entry_at(entries, siblings->visible[i])->type ==
-        HOLT_ENTRY_ANCHOR) {
-      anchors++;
-    }
-  }
-  return anchors > HOLT_SIBLINGS_KEPT;
+  return is_crowded(siblings) &&
+         count_anchors(entries, siblings) > HOLT_SIBLINGS_KEPT;
 }
 
 static void
@@ -377,6 +402,42 @@ holt__map_renew(struct holt_replica *replica,
                 const struct holt_payload *payload, const uint8_t *claim)
 {
   return write_entry(replica, siblings, payload, claim, true);
+}
+
+/* A delta can have an anchor only beside a claim.  This claim names an anchor
+ * that does not exist, so the join discards it, on every member. */
+int
+holt__map_write_anchor(struct holt_replica *replica, const uint8_t *key,
+                       size_t key_size, uint64_t stamp)
+{
+  struct holt_entries *const entries = holt_entries_of(replica);
+  uint8_t head[HOLT_CLAIM_HEAD] = {};
+  holt_be_write(head + 8, HOLT_ANCHOR_BYTES - 8, 1);
+  const struct holt_payload payload = { .type = HOLT_ENTRY_CLAIM,
+                                        .stamp = stamp,
+                                        .key = key,
+                                        .key_size = key_size,
+                                        .value = head,
+                                        .value_size = sizeof head };
+  if (reserve_origin(replica) != 0 || reserve_notice(replica, key_size) != 0) {
+    return HOLT_ERR_NOMEM;
+  }
+  struct holt_siblings siblings;
+  holt__map_find(replica, key, key_size, &siblings);
+  const uint32_t anchor = anchor_new(entries, &payload, siblings.hash);
+  const uint32_t claim =
+    anchor == 0 ? 0 : holt_entry_new(entries, &payload, siblings.hash, 0);
+  if (claim == 0) {
+    holt_entry_free(entries, anchor);
+    return HOLT_ERR_NOMEM;
+  }
+  const uint32_t self = holt_map_of(replica)->self;
+  struct update update;
+  update_begin(&update, &siblings);
+  update_add(entries, &update, anchor, self, holt_map_written(replica) + 1);
+  update_add(entries, &update, claim, self, holt_map_written(replica) + 2);
+  publish(replica, &update, &payload);
+  return 0;
 }
 
 /* Any write, even an empty one, becomes the only head.  On other members it is

@@ -4,7 +4,7 @@
  * on: who sees one fail that did not knows that the change did it.
  *
  *     SIM_WORLD=maps   this one only; or children, netsplits, names,
- *                      small, quorum, joins or silence
+ *                      small, unaware, quorum, joins or silence
  *     SIM_NEW=1        random runs that nobody has seen, to find what is left
  *     SEED=n           one random run, from this seed, of names if not said
  *     FIRST_SEED=n     random runs from this seed on, to share them out
@@ -264,8 +264,8 @@ int
 main(void)
 {
   static const struct sim_runs *const worlds[] = {
-    &sim_questions, &sim_silence,   &sim_joins, &sim_quorum, &sim_maps,
-    &sim_children,  &sim_netsplits, &sim_small, &sim_names
+    &sim_questions, &sim_silence,   &sim_joins, &sim_quorum,  &sim_maps,
+    &sim_children,  &sim_netsplits, &sim_small, &sim_unaware, &sim_names
   };
   const char *wanted = getenv("SIM_WORLD");
   if (wanted == NULL && number_of("SEED", 0) != 0) {

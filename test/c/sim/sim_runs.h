@@ -33,6 +33,7 @@ extern const struct sim_runs sim_maps;      /* map_game.c */
 extern const struct sim_runs sim_children;  /* child_play.c */
 extern const struct sim_runs sim_netsplits; /* split_play.c */
 extern const struct sim_runs sim_small;     /* split_small.c */
+extern const struct sim_runs sim_unaware;   /* split_unaware.c */
 extern const struct sim_runs sim_quorum;    /* quorum_game.c */
 extern const struct sim_runs sim_silence;   /* silence_game.c */
 extern const struct sim_runs sim_questions; /* question_game.c */

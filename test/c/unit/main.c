@@ -91,6 +91,7 @@
   XX(standing)                                                                 \
   XX(exposure)                                                                 \
   XX(settling)                                                                 \
+  XX(marks)                                                                    \
   XX(rank)                                                                     \
   XX(tally)                                                                    \
   XX(waking)                                                                   \

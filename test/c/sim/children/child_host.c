@@ -262,7 +262,7 @@ task_run(struct map_world *world, unsigned at, unsigned id)
 static void
 task_do(struct map_world *world, unsigned at, const struct holt_task *task)
 {
-  static const char *const names[] = { "none", "run", "stop", "move" };
+  static const char *const names[] = { "none", "run", "stop", "move", "rank" };
   const struct holt_view view = { .key = task->child.id,
                                   .key_size = task->child.id_size };
   const unsigned id = map_key_number(&view);
@@ -272,7 +272,7 @@ task_do(struct map_world *world, unsigned at, const struct holt_task *task)
     map_fail(world, "n%u has a task for a child that nobody knows", at);
   } else if (task->type == HOLT_TASK_RUN) {
     task_run(world, at, id);
-  } else {
+  } else if (task->type != HOLT_TASK_RANK) {
     const struct child_process *const process = process_of(world, at, id);
     const bool gives = task->type == HOLT_TASK_MOVE;
     if (process->stage != CHILD_ENDING &&

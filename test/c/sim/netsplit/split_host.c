@@ -41,6 +41,12 @@ split_number(const struct holt_child *child)
   return (uint32_t)decode(child->value);
 }
 
+static uint32_t
+token_of(const struct holt_child *child)
+{
+  return (uint32_t)(decode(child->value) >> 32);
+}
+
 bool
 split_record(const struct map_world *world, unsigned at, unsigned id,
              struct holt_child *child)
@@ -77,7 +83,11 @@ claim(struct map_world *world, unsigned at, unsigned id, uint32_t number,
   uint8_t key[MAP_KEY_BYTES];
   uint8_t value[VALUE_BYTES];
   uint64_t seq;
-  encode(number, value);
+  struct holt_child record;
+  const uint64_t token = split_record(world, at, id, &record)
+                           ? token_of(&record)
+                           : process_of(world, at, id)->token;
+  encode(token << 32 | number, value);
   touch(world, at);
   return holt_child_run(world->nodes[at].replica, &now, key, map_key(id, key),
                         value, sizeof value, anew, &seq);
@@ -94,6 +104,13 @@ split_vacate(struct map_world *world, unsigned at, unsigned id)
 /*--------------------------------------------------------------------
  * Names and saved items */
 
+static struct holt_rank
+rank_of(const struct map_world *world, unsigned at, unsigned id)
+{
+  uint8_t key[MAP_KEY_BYTES];
+  return holt_child_rank(world->nodes[at].replica, key, map_key(id, key));
+}
+
 static bool
 take_name(struct map_world *world, unsigned at, unsigned id, uint32_t number)
 {
@@ -105,10 +122,26 @@ take_name(struct map_world *world, unsigned at, unsigned id, uint32_t number)
   const struct holt_registration name = { .key = key,
                                           .key_size = size,
                                           .id = number };
-  const struct holt_rank rank =
-    holt_child_rank(world->nodes[at].replica, key, size);
+  const struct holt_rank rank = rank_of(world, at, id);
   (void)holt_replica_owner_add(registry, number, 0, 1);
   return holt_replica_register_ranked(registry, &now, &name, rank, NULL) == 0;
+}
+
+static void
+rank_name(struct map_world *world, unsigned at, unsigned id)
+{
+  struct holt_replica *const registry =
+    split_replica(world, at, SPLIT_REGISTRY);
+  const struct holt_time now = map_time(world, at);
+  uint8_t key[MAP_KEY_BYTES];
+  const size_t size = map_key(id, key);
+  const struct holt_rank rank = rank_of(world, at, id);
+  struct holt_view name;
+  if (rank.type != HOLT_RANK_PLAIN &&
+      holt_replica_find(registry, key, size, &name) && name.local) {
+    (void)holt_replica_rerank(registry, &now, name.birth, rank);
+    split_host(world, at)->sides[SPLIT_REGISTRY].poll_ms = world->now_ms;
+  }
 }
 
 void
@@ -188,6 +221,7 @@ start(struct map_world *world, unsigned at, unsigned id, bool is_first)
   *process = (struct split_process){ .stage = SPLIT_STARTING,
                                      .number = ++split_of(world)->processes,
                                      .due_ms = world->now_ms + ms,
+                                     .rank = rank_of(world, at, id).type,
                                      .is_first = is_first };
   touch(world, at);
   if (!take_name(world, at, id, process->number)) {
@@ -207,6 +241,38 @@ start(struct map_world *world, unsigned at, unsigned id, bool is_first)
 }
 
 static void
+revoke(struct map_world *world, unsigned at, unsigned id, uint32_t token)
+{
+  const struct holt_time now = map_time(world, at);
+  uint8_t key[MAP_KEY_BYTES];
+  uint64_t seq;
+  if (token != 0 && holt_child_revoke(world->nodes[at].replica, &now, key,
+                                      map_key(id, key), token, &seq) != 0) {
+    abort();
+  }
+}
+
+static void
+review_revocation(struct map_world *world, unsigned at, unsigned id)
+{
+  const struct holt_time now = map_time(world, at);
+  uint8_t key[MAP_KEY_BYTES];
+  struct holt_child record;
+  uint64_t seq;
+  int rv = HOLT_ERR_NOT_FOUND;
+  if (split_record(world, at, id, &record) && token_of(&record) != 0) {
+    rv = holt_child_end_revoked(world->nodes[at].replica, &now, key,
+                                map_key(id, key), token_of(&record), &seq);
+  }
+  process_of(world, at, id)->is_reviewing = rv == HOLT_ERR_BUSY;
+  if (rv == 0) {
+    map_trace(world, "n%u ends the revoked child %u", at, id);
+    split_of(world)->total.revoked++;
+    split_stop(world, at, id, SPLIT_THEN_LEAVE);
+  }
+}
+
+static void
 started(struct map_world *world, unsigned at, unsigned id)
 {
   struct split_process *const process = process_of(world, at, id);
@@ -222,6 +288,12 @@ started(struct map_world *world, unsigned at, unsigned id)
     split_stop(world, at, id, SPLIT_THEN_LEAVE);
   } else if (process->is_duplicate) {
     split_stop(world, at, id, SPLIT_THEN_RESTART);
+  } else {
+    revoke(world, at, id, process->revokes);
+    process->is_reviewing = true;
+    if (process->rank != rank_of(world, at, id).type) {
+      rank_name(world, at, id);
+    }
   }
 }
 
@@ -356,6 +428,9 @@ advance(struct map_world *world, unsigned at, unsigned id)
   if (process->stage == SPLIT_RUNNING && process->is_outranked) {
     split_judge(world, at, id);
   }
+  if (process->is_reviewing) {
+    review_revocation(world, at, id);
+  }
   if (process->is_held) {
     const struct split_call call = { .id = id };
     add_item(world, at, &call);
@@ -418,6 +493,7 @@ task_run(struct map_world *world, unsigned at, unsigned id,
   } else if (number == 0 || !task->child.confirmed) {
     (void)claim(world, at, id, process->number, false);
   }
+  process->is_reviewing = true;
 }
 
 static void
@@ -435,6 +511,8 @@ take_tasks(struct map_world *world, unsigned at)
       split_judge(world, at, map_key_number(&view));
     } else if (task.type == HOLT_TASK_MOVE) {
       split_stop(world, at, map_key_number(&view), SPLIT_THEN_GIVE);
+    } else if (task.type == HOLT_TASK_RANK) {
+      rank_name(world, at, map_key_number(&view));
     }
   }
   split_host(world, at)->tasks_ms =
@@ -464,6 +542,18 @@ start_here(struct map_world *world, unsigned at, unsigned id)
       !is_reunited(world, at) && !awaits_first_copy(world, at) &&
       !split_record(world, at, id, &record)) {
     start(world, at, id, true);
+  }
+}
+
+void
+split_start_request(struct map_world *world, unsigned at, unsigned id,
+                    uint32_t token, uint32_t revokes)
+{
+  struct split_process *const process = process_of(world, at, id);
+  if (process->stage == SPLIT_NONE) {
+    start_here(world, at, id);
+    process->token = token;
+    process->revokes = revokes;
   }
 }
 

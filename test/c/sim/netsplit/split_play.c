@@ -247,8 +247,8 @@ running_on(struct map_world *world, uint32_t nodes, unsigned id)
   return number;
 }
 
-static bool
-are_all_voters(struct map_world *world)
+bool
+split_are_all_voters(struct map_world *world)
 {
   bool are = world->options.nodes >= 3;
   for (unsigned at = 0; at < world->options.nodes && are; at++) {
@@ -288,7 +288,7 @@ play_watched(struct map_world *world, const struct map_step *step)
   uint32_t staying[SPLIT_IDS_MAX] = { 0 };
   split_rest(world);
   if (world->failed || world->options.children.balance ||
-      world->options.split.has_daemon || !are_all_voters(world)) {
+      world->options.split.has_daemon || !split_are_all_voters(world)) {
     return;
   }
   world->options.loss_percent = 0;

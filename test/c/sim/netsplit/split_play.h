@@ -21,4 +21,7 @@ void split_rest(struct map_world *world);
 /* For struct map_game. */
 void split_end(struct map_world *world, void *total);
 
+/* Whether there are three nodes or more, and each has a vote. */
+bool split_are_all_voters(struct map_world *world);
+
 #endif /* HOLT_TEST_SPLIT_PLAY_H */

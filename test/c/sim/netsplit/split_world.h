@@ -16,7 +16,8 @@
  *     split_check.c   which writes must survive, and which children must not
  *     split_waking.c  pauses, and the writes that follow them
  *     split_play.c    random runs
- *     split_small.c   random runs of one to three nodes */
+ *     split_small.c   random runs of one to three nodes
+ *     split_unaware.c random runs of starts in an unnoticed netsplit */
 #ifndef HOLT_TEST_SPLIT_WORLD_H
 #define HOLT_TEST_SPLIT_WORLD_H
 
@@ -99,6 +100,10 @@ struct split_process {
   uint64_t items;
   uint64_t mark;
   uint64_t setting_mark;
+  enum holt_rank_type rank; /* When its start began. */
+  uint32_t token;           /* Of the request for a first start, or 0; */
+  uint32_t revokes;         /* and of the request that it repeats. */
+  bool is_reviewing; /* It has yet to learn whether its start is revoked. */
   bool is_held;      /* Its write waits after a pause. */
   bool is_first;     /* A caller has asked for it. */
   bool is_duplicate; /* It serves until it has stopped, but saves no more. */
@@ -179,6 +184,7 @@ struct split_total {
   uint64_t ended;
   uint64_t silences;
   uint64_t watched;
+  uint64_t revoked;
   uint64_t refused; /* Writes of replaced children. */
 };
 
@@ -186,6 +192,7 @@ struct split_world {
   struct map_world map; /* First: one is the other. */
   struct split_host hosts[MAP_NODES_MAX];
   uint32_t processes; /* The number of the last one. */
+  uint32_t tokens;    /* Likewise. */
   struct split_write writes[SPLIT_WRITES_MAX];
   unsigned write_count;
   uint64_t acknowledged; /* Items. */
@@ -259,6 +266,10 @@ void split_start(struct map_world *world, unsigned at, unsigned id, bool here);
 void split_terminate(struct map_world *world, unsigned at, unsigned id);
 void split_call(struct map_world *world, unsigned at, unsigned id, bool by_name,
                 bool writes);
+
+/* A start request with this token arrives, and may repeat another. */
+void split_start_request(struct map_world *world, unsigned at, unsigned id,
+                         uint32_t token, uint32_t revokes);
 
 /* A running process exits: for good, or in a crash. */
 void split_idle_out(struct map_world *world, unsigned at, unsigned id);

@@ -135,6 +135,9 @@ step(struct hosts *hosts, unsigned at)
     CU_ASSERT(task.child.here);
     move(hosts, at, child);
     break;
+  case HOLT_TASK_RANK:
+    CU_ASSERT(task.child.here);
+    break;
   default:
     hosts->runs[at][child] = false;
     break;

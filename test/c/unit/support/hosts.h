@@ -21,7 +21,7 @@ struct hosts {
   struct pair pair;
   bool runs[PAIR_ENDS][HOSTS_CHILDREN];
   bool idle[PAIR_ENDS];         /* It does nothing. */
-  unsigned tasks[PAIR_ENDS][4]; /* It has been given, by type. */
+  unsigned tasks[PAIR_ENDS][5]; /* It has been given, by type. */
   unsigned promotions[PAIR_ENDS];
   unsigned starts[HOSTS_CHILDREN];
   unsigned doubles; /* Times that a child was started beside another. */
