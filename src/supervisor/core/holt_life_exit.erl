@@ -90,8 +90,10 @@ restart(node_stops, _Reason, _Now, Life, _Config) ->
     #life{goal = Goal} = redirect(stop, Life),
     also([{cancel, exited}, resign], holt_life_goal:place(Goal, Life));
 restart(lost_name, Reason, _Now, Life, _Config) ->
-    %% The verdict on a duplicate can take seconds, and the record would list the dead process.
-    also([{record, waiting}], retry(0, again, Life#life{status = restarting, reason = Reason}));
+    %% The verdict on a duplicate can take seconds.  The record would list the dead process, and a
+    %% slot for starts would be closed to a failover.
+    Down = Life#life{status = restarting, reason = Reason},
+    also([{record, waiting}], enqueue(retry, 0, holt_life_goal:settle({retry, 0}, again, Down)));
 restart(by_link, Reason, _Now, Life, _Config) ->
     also([{report, by_link}], retry(0, again, Life#life{status = restarting, reason = Reason}));
 restart(given_state, Reason, Now, Life, Config) ->

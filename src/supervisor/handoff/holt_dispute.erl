@@ -6,20 +6,19 @@
 %% both registrations until the supervisor has stopped one copy ({@link are_copies/4}).
 %%
 %% A child that cannot start because its name is taken waits for the name.  Its record is dropped
-%% only if the holder is another child that goes on running ({@link judge/3}).
+%% only if the holder is another child that goes on running ({@link judge/3},
+%% {@link holt_drop_rule}).
 -module(holt_dispute).
 
 -export([are_known_copies/4, are_copies/4, is_deferred/4, blame/2, judge/3, await_stale/1]).
--export([is_other_child/4, winning_record/2]).
+-export([current_refusal/1, is_other_child/4, winning_record/2]).
 %% For other members
 -export([describe/1, renew/2]).
 
--export_type([dispute/0, twin/0]).
+-export_type([dispute/0]).
 
 %% `exclusive': the start function gave up in favour of the holder.
 -type dispute() :: {holt_lineage:refusal(), exclusive | failed}.
-%% The child of which a waiting child is the duplicate, and a change that is later than its start.
--type twin() :: {Supervisor :: atom(), Id :: term(), holt_waiters:change()}.
 -type description() ::
     dead
     | unsupervised
@@ -34,7 +33,6 @@
     }.
 
 -define(ASK_MS, 2000).
--define(SETTLED_MS, 100).
 -define(RECORD_MS, 250).
 -define(PROBED_MS, 5000).
 
@@ -76,7 +74,7 @@ record_at({Peer, Node}, Id) ->
 are_known_copies(#{supervisor := Name, id := Id}, Registry, Key, #{pid := Pid, value := Value}) ->
     case holt_children:config(Name) of
         #{names := #{registry := Registry}} when Key =:= Id -> is_pid(holt_value:decode(Value));
-        _ -> is_recorded(Name, Id, Pid)
+        _ -> holt_child:names_process(Name, Id, Pid)
     end.
 
 %% @doc Returns whether the registry has to leave this conflict to a supervisor.  That is also the
@@ -136,7 +134,7 @@ still_lacks_record(Name, #{id := OtherId} = Description) ->
     ok = holt_reservations:await_change(Name, OtherId, none, ?RECORD_MS),
     lacks_record(Name, Description).
 
--spec note_twin(Keeper :: pid(), twin() | none) -> ok.
+-spec note_twin(Keeper :: pid(), holt_drop:twin() | none) -> ok.
 note_twin(_Keeper, none) ->
     ok;
 note_twin(Keeper, Twin) ->
@@ -204,64 +202,48 @@ blame({error, Reason} = Result, [{_, _, Holder} = Refusal | Refusals]) ->
         false -> blame(Result, Refusals)
     end.
 
-%% @doc Decides about a child that may have lost its name, by the notes of its keeper.  A duplicate
-%% ends with the child that it duplicates, or a termination would only make room for it.
+%% @doc Decides about a child that may have lost its name, by the notes of its keeper.
+%%
+%% Only a start shows whether the child can run without that name.  After `{retry, Refusal}' the
+%% start is to be refused the name, even if the holder is terminated in the meantime.
 -spec judge(Name :: atom(), Id :: term(), holt_keeper:notes()) ->
-    retry | duplicate | {taken, holt_lineage:refusal()}.
+    retry | duplicate | {retry | taken, holt_lineage:refusal()}.
 judge(Name, Id, Notes) ->
     case {judge_holder(maps:get(dispute, Notes, none), Name, Id), Notes} of
-        {retry, #{twin := {_, Original, _} = Twin}} ->
-            case has_ended(Twin) of
-                true -> duplicate(Name, Id, Original);
-                false -> retry_unless_moving(Twin, Notes)
-            end;
-        {{duplicate, Holder}, _} ->
-            duplicate(Name, Id, Holder);
-        {Verdict, _} ->
-            Verdict
+        {retry, #{twin := Twin}} -> judge_twin(Twin, last_refusal(Notes), Name, Id);
+        {{duplicate, Holder}, _} -> duplicate(Name, Id, Holder);
+        {Verdict, _} -> Verdict
     end.
 
-%% The names are free while the original moves.  A duplicate that took them would have the original
-%% dropped, with the state that it carries.
--spec retry_unless_moving(twin(), holt_keeper:notes()) -> retry | {taken, holt_lineage:refusal()}.
-retry_unless_moving({Sup, Id, _Change}, Notes) ->
-    case {is_moving(holt_child:read(Sup, Id)), Notes} of
-        {true, #{dispute := {Refusal, _How}}} -> {taken, Refusal};
-        {true, #{lost := Refusal}} -> {taken, Refusal};
+-spec judge_twin(holt_drop:twin(), holt_lineage:refusal() | none, atom(), term()) ->
+    retry | duplicate | {retry | taken, holt_lineage:refusal()}.
+judge_twin({_, Original, _, _} = Twin, Last, Name, Id) ->
+    Current = current_refusal(Last),
+    case holt_drop_rule:without_holder(holt_drop:original(Twin, Current =:= none)) of
+        finish -> duplicate(Name, Id, Original);
+        wait when Last =/= none -> {taken, Last};
+        _ when Current =/= none -> {retry, Current};
         _ -> retry
     end.
 
-%% A child that waits for a name has no target, so two duplicates never wait for each other.
--spec is_moving(Record :: tuple() | none) -> boolean().
-is_moving({Owner, State, _Child}) when Owner =/= absent ->
-    maps:get(to, holt_child:move(State), line) =/= line;
-is_moving(_AbsentOrEnded) ->
-    false.
+-spec last_refusal(holt_keeper:notes()) -> holt_lineage:refusal() | none.
+last_refusal(#{dispute := {Refusal, _How}}) -> Refusal;
+last_refusal(Notes) -> maps:get(lost, Notes, none).
+
+%% @doc Returns the refusal that the same name would get now, if it has a holder.
+-spec current_refusal(holt_lineage:refusal() | none) -> holt_lineage:refusal() | none.
+current_refusal({Registry, Key, _Former}) ->
+    case holt_nif:whereis(Registry, Key) of
+        Holder when is_pid(Holder) -> {Registry, Key, Holder};
+        _ -> none
+    end;
+current_refusal(none) ->
+    none.
 
 -spec duplicate(atom(), term(), Original :: term()) -> duplicate.
 duplicate(Name, Id, Original) ->
     ok = holt_reports:child(Name, Id, {duplicate, Original}, #{}),
     duplicate.
-
-%% The name of a terminated child is free before the end of its record has arrived.
--spec has_ended(twin()) -> boolean().
-has_ended({Sup, Id, {Node, Actor, Seq}}) ->
-    Deadline = holt_deadline:new(?ASK_MS),
-    Writes = holt_peer_writes:await(Sup, {writer, Node}, {Actor, Seq}, Deadline),
-    ok = await_other_record(Sup, Id, holt_deadline:left(Deadline)),
-    Writes =:= ok andalso holt_child:read(Sup, Id) =:= none.
-
--spec await_other_record(atom(), term(), non_neg_integer()) -> ok.
-await_other_record(Sup, Id, Ms) ->
-    case holt_nif:child_get(Sup, Id) of
-        {Owner, Value, _, _, _, _, _} = Record when Owner =/= absent ->
-            case holt_child:decode(Value) of
-                {Pid, _} when is_pid(Pid) -> holt_reservations:await_change(Sup, Id, Record, Ms);
-                _ -> ok
-            end;
-        _ ->
-            ok
-    end.
 
 -spec judge_holder(dispute() | none, atom(), term()) ->
     retry | {duplicate, pid()} | {taken, holt_lineage:refusal()}.
@@ -282,9 +264,9 @@ judge_holder({{Registry, Key, Holder} = Refusal, How}, Name, Id) ->
 is_duplicate(#{runs := _} = Original, How, Name, Id) ->
     Twin = twin(Original, How, Name, Id),
     case {lacks_record(Name, Original), Twin, holt_keepers:find(Name, Id)} of
-        {false, {_, _, _}, {ok, Keeper}} ->
+        {false, {_, _, _, _}, {ok, Keeper}} ->
             ok = note_twin(Keeper, Twin),
-            may_drop(Name, Original);
+            holt_drop:drop(Name, Id, holder(Name, Original));
         _ ->
             false
     end;
@@ -292,7 +274,7 @@ is_duplicate(_NotRunning, _How, _Name, _Id) ->
     false.
 
 %% Returns the described child, if this one is its duplicate.
--spec twin(description(), exclusive | failed, atom(), term()) -> twin() | none.
+-spec twin(description(), exclusive | failed, atom(), term()) -> holt_drop:twin() | none.
 twin(#{supervisor := Other, id := OtherId, runs := {Pid, Hash}} = Rival, How, Name, Id) ->
     Sup =
         case is_peer(Name, {Other, node(Pid)}) of
@@ -304,8 +286,10 @@ twin(#{supervisor := Other, id := OtherId, runs := {Pid, Hash}} = Rival, How, Na
         %% A supervisor that has just stopped has no version.
         {_, _, Child} when {Sup, OtherId} =/= {Name, Id}, is_integer(Actor) ->
             case {How, map_get(role, Rival)} =:= {exclusive, child} orelse Hash =:= hash(Child) of
-                true -> {Sup, OtherId, {node(Pid), Actor, Seq}};
-                false -> none
+                true ->
+                    {Sup, OtherId, holt_nif:child_origin(Sup, OtherId), {node(Pid), Actor, Seq}};
+                false ->
+                    none
             end;
         _ ->
             none
@@ -313,39 +297,11 @@ twin(#{supervisor := Other, id := OtherId, runs := {Pid, Hash}} = Rival, How, Na
 twin(_Description, _How, _Name, _Id) ->
     none.
 
-%% The two sides of a netsplit could each drop the duplicate that the other side keeps.  So a
-%% minority drops none.  Of two equal halves neither is the majority, and the other one may have
-%% crashed.  A half therefore first renews the child that it keeps, which then survives a drop.
--spec may_drop(atom(), Original :: description()) -> boolean().
-may_drop(Name, #{supervisor := Other, id := OtherId, runs := {Pid, _}}) ->
-    IsShared = Other =:= Name orelse is_peer(Name, {Other, node(Pid)}),
-    case holt_nif:census(Name) of
-        {Voters, Present} when is_integer(Voters), 2 * Present > Voters ->
-            is_settled(Name, #{quorum => majority}) andalso
-                (not IsShared orelse is_recorded(Name, OtherId, Pid));
-        {Voters, Present} when is_integer(Voters), 2 * Present =:= Voters, IsShared ->
-            is_settled(Name, #{}) andalso is_recorded(Name, OtherId, Pid) andalso
-                is_renewed(Name, {Other, node(Pid)}, OtherId);
-        _ ->
-            false
-    end.
-
--spec is_settled(atom(), holt_waiters:ready()) -> boolean().
-is_settled(Name, Ready) ->
-    holt_replica:await_ready(Name, Ready#{settle => default}, ?SETTLED_MS) =:= ok.
-
-%% The drop has to follow the renewal on every replica, so this one waits for it.
--spec is_renewed(atom(), Owner :: holt_nif:member(), Id :: term()) -> boolean().
-is_renewed(Name, {Peer, Node}, Id) ->
-    try holt_remote:rpc(Node, ?MODULE, renew, [Peer, Id], ?ASK_MS) of
-        {Actor, _Seq} = Version when is_integer(Actor) ->
-            Deadline = holt_deadline:new(?ASK_MS),
-            holt_peer_writes:await(Name, {writer, Node}, Version, Deadline) =:= ok;
-        _ ->
-            false
-    catch
-        exit:_ -> false
-    end.
+-spec holder(atom(), Original :: description()) -> holt_drop:holder().
+holder(Name, #{supervisor := Other, id := Id, runs := {Pid, _}}) ->
+    Member = {Other, node(Pid)},
+    IsShared = Other =:= Name orelse is_peer(Name, Member),
+    #{member => Member, id => Id, pid => Pid, is_shared => IsShared}.
 
 %% @doc Renews a child of this member, and returns a version that includes the change.
 -spec renew(Name :: atom(), Id :: term()) ->
@@ -354,13 +310,6 @@ renew(Name, Id) ->
     case holt_nif:child_renew(Name, Id) of
         {ok, _Seq} -> holt_nif:version(Name);
         Refused -> Refused
-    end.
-
--spec is_recorded(atom(), term(), pid()) -> boolean().
-is_recorded(Name, Id, Pid) ->
-    case holt_child:read(Name, Id) of
-        {Owner, Pid, _Child} -> Owner =/= absent;
-        _ -> false
     end.
 
 %% @doc Returns whether the name was held by a process that has exited on another node, or whose

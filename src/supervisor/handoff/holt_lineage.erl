@@ -11,7 +11,7 @@
 -include("../../registry/holt_registry_plugin.hrl").
 
 -export([child_of/1, is_below/1, current_start/0, current_keeper/0, names/1]).
--export([above/1, is_supervisor/1, descends_from_keeper/1, watch_start/2]).
+-export([above/1, is_supervisor/1, descends_from_keeper/1, watch_start/2, withheld/1]).
 %% For keepers
 -export([begin_start/3, take_reports/0, end_start/1]).
 %% For registries
@@ -95,6 +95,14 @@ starting(Keeper) ->
 -spec start_of(Keeper :: pid()) -> {atom(), Id :: term(), Caller :: term()} | undefined.
 start_of(Keeper) ->
     dictionary_value(Keeper, ?STARTING).
+
+%% @doc Returns the name that a keeper's start is refused in any case; see holt_dispute:judge/3.
+-spec withheld(Keeper :: pid()) -> refusal() | none.
+withheld(Keeper) ->
+    case start_of(Keeper) of
+        {_Name, _Id, #{withheld := Refusal}} -> Refusal;
+        _ -> none
+    end.
 
 -spec dictionary_value(pid(), Key :: atom()) -> term().
 dictionary_value(Pid, Key) ->

@@ -7,7 +7,7 @@
 -module(holt_name_rank).
 
 -export([for_caller/2, of_process/1, of_child/2]).
--export([align/3, promote/3, demote/3]).
+-export([align/3, realign/4, promote/3, demote/3, demote_start/1]).
 
 %% @doc Returns the rank for a name that the calling process, with this keeper, registers for `Pid'.
 -spec for_caller(holt_lineage:keeper() | none, pid()) -> holt_nif:rank().
@@ -33,19 +33,34 @@ of_process(Pid) ->
 of_child(Sup, Id) ->
     case {holt_nif:child_rank(Sup, Id), holt_children:config(Sup)} of
         %% No other member can start that id, but the majority may start another child of that name.
-        {{first, 0}, #{ids := generated}} -> {age, 0};
+        {{first, Stamp}, #{ids := generated}} -> {age, Stamp};
         {{invalid, _}, _} -> new;
         {Rank, _} -> Rank
     end.
 
-%% @doc Ranks the names of a child that has just started.  A process that another supervisor has
-%% spawned for the start function could not know its child when it registered them.
+%% @doc Ranks the names of a child that could not know their rank when it registered them.  Either
+%% another supervisor has spawned its process, or this member had yet to notice a netsplit.
 -spec align(Supervisor :: atom(), Id :: term(), pid()) -> ok.
 align(Sup, Id, Pid) ->
     case of_child(Sup, Id) of
         new -> ok;
         Rank -> rerank_tree(Pid, Rank)
     end.
+
+%% @doc Does the same if this member has noticed a netsplit during a first start, which began with
+%% the rank `Before'.  The core announces only the children that had a record by then.
+-spec realign(Supervisor :: atom(), Id :: term(), pid(), Before :: holt_nif:rank()) -> ok.
+realign(Sup, Id, Pid, Before) ->
+    case {Before, of_child(Sup, Id)} of
+        {{Type, _}, {Type, _}} -> ok;
+        {_, new} -> ok;
+        {_, Rank} -> rerank_tree(Pid, Rank)
+    end.
+
+%% @doc Lowers the names of a first start that has outlasted a netsplit in the minority.
+-spec demote_start(pid()) -> ok.
+demote_start(Pid) ->
+    rerank_tree(Pid, {age, 0}).
 
 %% @doc Raises the names of a child that was claimed without a majority, once one has confirmed
 %% the claim.  The netsplit may be healing by now, when {@link of_child/2} gives another rank.

@@ -11,7 +11,7 @@
 -include("../child/holt_if.hrl").
 
 -export([start/3, attach/4, detach/3, groups/2]).
--export([change_groups/6, repair_groups/4, end_record/2]).
+-export([change_groups/6, repair_groups/4, end_record/2, clear_groups/2]).
 
 -export_type([settings/0, change/0]).
 
@@ -200,8 +200,13 @@ repair_groups(_Id, _Pid, _Child, _Config) ->
 -spec end_record(Name :: atom(), Id :: term()) -> {ok, holt_nif:seq()} | {error | invalid, term()}.
 end_record(Name, Id) ->
     Ended = holt_nif:child_end(Name, Id),
-    _ = [
-        holt_memberships:clear(Registry, Id)
-     || {ok, _} <- [Ended], #{names := #{registry := Registry}} <- [holt_children:config(Name)]
-    ],
+    _ = [clear_groups(Name, Id) || {ok, _} <- [Ended]],
     Ended.
+
+%% @doc Removes the groups that a child whose record has ended has stored elsewhere.
+-spec clear_groups(Name :: atom(), Id :: term()) -> ok.
+clear_groups(Name, Id) ->
+    case holt_children:config(Name) of
+        #{names := #{registry := Registry}} -> holt_memberships:clear(Registry, Id);
+        #{} -> ok
+    end.

@@ -35,11 +35,15 @@ await_turn(Registry, Key, Pid) ->
             %% A registry with duplicate keys answers `{invalid, _}'.
             case IsNew andalso not is_tuple(holt_nif:whereis(Registry, Key)) of
                 true -> await_others(Sup, Keeper, {Registry, Key}, holt_deadline:new(?WAIT_MS));
-                false -> ok
+                false -> unless_withheld({Registry, Key}, holt_lineage:withheld(Keeper))
             end;
         none ->
             ok
     end.
+
+-spec unless_withheld(name(), holt_lineage:refusal() | none) -> ok | {taken, Holder :: pid()}.
+unless_withheld({Registry, Key}, {Registry, Key, Holder}) -> {taken, Holder};
+unless_withheld(_Name, _OtherOrNone) -> ok.
 
 %% @doc Has a name listed in the record of the child whose start the caller is part of, if any.
 -spec note_name(Registry :: atom(), Key :: term(), pid()) -> ok.

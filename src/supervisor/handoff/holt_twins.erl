@@ -1,31 +1,19 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Ends the child of an unanswered start request, if the child of the retry has ended.
+%% @doc Stops the twin of a repeated start ({@link holt_revocation}) on a member of release 0.11.0,
+%% which reads no revocations.
 %%
-%% A caller that loses its target retries on another member.  The target may have started the child
-%% too.  This <em>twin</em> has a record of its own, which a termination on the caller's side of a
-%% netsplit does not remove.
-%%
-%% ```
-%%   caller's member   request --x    retry    terminate           sees the token: stops the twin
-%%   target                       '--> twin, with the token ... heal --^
-%% '''
-%%
-%% So each request to another member has a token, which stays in the child's record through
-%% restarts, moves and failovers.  After a successful retry the caller's member remembers the token,
-%% and {@link holt_reservations} passes it the changes of records.  A child that another call has
-%% started has another token or none, and is never stopped.
-%%
-%% The twin stays if the token or its first appearance is lost: the caller's member has restarted,
-%% or its change log has overflowed.
+%% After a successful retry the caller's member remembers the token, and {@link holt_reservations}
+%% passes it the changes of records.  Such a twin stays if the token or its first appearance is
+%% lost: the caller's member has restarted, or its change log has overflowed.
 -module(holt_twins).
 
 %% For callers
--export([new_token/1, retried/5]).
+-export([retried/5]).
 %% For holt_reservations
 -export([new/0, is_empty/1, add/3, review/3]).
 
--export_type([token/0, stop/0, twins/0]).
+-export_type([stop/0, twins/0]).
 
 %% Nothing shows that a request will never start a child, so the latest tokens are kept.
 -define(TOKENS_MAX, 10000).
@@ -39,7 +27,7 @@
     count = 0 :: non_neg_integer()
 }).
 
--type token() :: <<_:64>>.
+-type token() :: holt_revocation:token().
 %% Stops a child, if it still has the token.
 -type stop() :: fun((Name :: atom(), Id :: term(), token()) -> term()).
 -opaque twins() :: #twins{}.
@@ -47,26 +35,13 @@
 %%--------------------------------------------------------------------
 %% For callers
 
-%% @doc Returns the token for one request.  Actors are random, so those of two members differ too.
--spec new_token(Name :: atom()) -> token().
-new_token(Name) ->
-    Base =
-        case holt_nif:version(Name) of
-            {invalid, _} -> 0;
-            {Actor, _} -> Actor
-        end,
-    <<(Base + erlang:unique_integer([positive])):64>>.
-
-%% @doc Remembers the token of an unanswered request, if the retry has started a child.  Otherwise
-%% the request's child is the only one of this call, and the caller may be using it.
--spec retried(Name :: atom(), Id :: term(), token(), stop(), Result :: term()) -> ok.
+%% @doc Returns whether the retry has started a child, and then remembers the token.
+-spec retried(Name :: atom(), Id :: term(), token(), stop(), Result :: term()) -> boolean().
 retried(Name, Id, Token, Stop, Started) when element(1, Started) =:= ok ->
-    case has_started_child(Name, Id, element(2, Started)) of
-        true -> holt_reservations:expect_twin(Name, Token, Stop);
-        false -> ok
-    end;
+    has_started_child(Name, Id, element(2, Started)) andalso
+        holt_reservations:expect_twin(Name, Token, Stop) =:= ok;
 retried(_Name, _Id, _Token, _Stop, _Failed) ->
-    ok.
+    false.
 
 %% A start without a record has ended already, or has returned the process of another child.
 -spec has_started_child(Name :: atom(), Id :: term(), pid()) -> boolean().

@@ -13,13 +13,14 @@
 -define(INHERIT_MS, 5000).
 
 -type target() :: holt_nif:member() | line | here.
--type token() :: holt_twins:token() | none.
+-type token() :: holt_revocation:token() | none.
 -type placed() :: {holt_lifecycle:event(), holt_child:move()}.
 -type changed() :: {ok, holt_nif:seq() | 0} | {error, not_found}.
 
 %% @doc Returns the state of a keeper for a child that has run before, or exits.
 -spec adopt(Name :: atom(), Id :: term()) -> #data{}.
 adopt(Name, Id) ->
+    _ = holt_revocation:review(Name, Id),
     Record = holt_child:read(Name, Id),
     case {holt_child:is_presumed_dead(Record, holt_children:config(Name)), Record} of
         {false, {here, Said, Child}} ->

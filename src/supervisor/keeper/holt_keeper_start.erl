@@ -42,10 +42,13 @@ first_try(Name, Id, From, #{restart := Restart, shutdown := Shutdown} = Child) -
     end,
     ok = holt_settling:await_maps(Name),
     {Move, Further} = inherited_moves(Child),
+    Rank = holt_name_rank:of_child(Name, Id),
     case run(Name, Id, Child, Move, From) of
         {started, Started, Seq} ->
+            Revoked = holt_revocation:revoke(Name, Id, maps:get(revokes, Child, [])),
+            ok = holt_name_rank:realign(Name, Id, element(2, Started), Rank),
             ok = merge_states(Further, element(2, Started), Name, Id),
-            gen_server:reply(From, {started, Started, Seq}),
+            gen_server:reply(From, {started, Started, max(Seq, Revoked)}),
             ok = holt_keeper_record:announce_static(Name, Id, Child),
             ok = balance_if_displaced(Id, Child, holt_children:config(Name)),
             Life = holt_lifecycle:new(element(2, Started), Restart, Shutdown, self()),
@@ -132,13 +135,20 @@ prepare(#data{name = Name, id = Id, move = Move, notes = Notes}) ->
     Formers = maps:values(maps:with([former], Notes)),
     Versions = maps:get(versions, Move, #{}),
     HasQuestions = maps:with([dispute, twin], Notes) =/= #{} orelse is_map_key(held, Move),
+    Keeper = self(),
+    Load = fun() ->
+        lists:foreach(fun(Pid) -> await_former(Pid, Name, Id) end, Formers),
+        ok = holt_causal:await(Versions),
+        ok = holt_causal:await_restored(),
+        {prepared, holt_transfer:load(Name, Id, Move)}
+    end,
     Prepare = fun() ->
         case holt_dispute:judge(Name, Id, Notes) of
             retry ->
-                lists:foreach(fun(Pid) -> await_former(Pid, Name, Id) end, Formers),
-                ok = holt_causal:await(Versions),
-                ok = holt_causal:await_restored(),
-                {prepared, holt_transfer:load(Name, Id, Move)};
+                Load();
+            {retry, Refusal} ->
+                Keeper ! {withheld, self(), Refusal},
+                Load();
             Verdict ->
                 {{failed, Verdict}, Move}
         end
@@ -488,10 +498,7 @@ discard(Pid, Ms) ->
 
 %% The name that the child has lost, if another process still holds it.
 -spec still_lost(gen_server:from() | holt_keeper:notes()) -> [holt_lineage:refusal()].
-still_lost(#{lost := {Registry, Key, _}}) ->
-    case holt_nif:whereis(Registry, Key) of
-        Holder when is_pid(Holder) -> [{Registry, Key, Holder}];
-        _ -> []
-    end;
+still_lost(#{lost := Lost}) ->
+    [holt_dispute:current_refusal(Lost)] -- [none];
 still_lost(_) ->
     [].

@@ -91,8 +91,10 @@ is_for_keeper({Id, Keeper, Pid}, #{name := Name} = Config) when is_pid(Pid) ->
         superseded -> true;
         Verdict -> is_in_doubt(Verdict) andalso is_stale(Config, Keeper, [Pid])
     end;
-is_for_keeper({_Id, Keeper, starting}, Config) ->
+is_for_keeper({Id, Keeper, starting}, #{name := Name} = Config) ->
     Pids = holt_keepers:spawned(Keeper),
+    IsOutvoted = holt_nif:child_verdict(Name, Id) =:= superseded,
+    _ = [holt_name_rank:demote_start(Pid) || IsOutvoted, Pid <- Pids],
     _ = [holt_duplicate:note_copy(Pid) || is_stale(Config, Keeper, Pids), Pid <- Pids],
     false;
 is_for_keeper(_NoProcess, _Config) ->

@@ -53,7 +53,7 @@ is_failure(Answer) -> Answer =:= ignore.
 -spec choose(Name :: atom(), Id :: term(), holt_child:child(), Skipped :: [holt_nif:member()]) ->
     {ok, holt_nif:member()} | {error, term()}.
 choose(Name, Id, Child, Skipped) ->
-    Unmarked = maps:without([deferred, displaced, needs, needs_listing], Child),
+    Unmarked = maps:without([deferred, displaced, needs, needs_listing, revokes], Child),
     case holt_distribution:choose(Name, Id, Unmarked, Skipped) of
         {ok, Member} when is_map_key(needs_listing, Child) ->
             case holt_listing:is_listed_by(Member, Id, Child) of

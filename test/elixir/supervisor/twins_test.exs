@@ -12,7 +12,9 @@ defmodule Holt.TwinsTest do
 
   @moduletag timeout: 240_000
 
-  setup_all do
+  setup_all do: [nodes: cluster().nodes]
+
+  defp cluster do
     children = [
       Holt.Registry.child_spec(name: Lab.Names),
       Holt.Supervisor.child_spec(name: Lab.Unique, backoff: %{initial: 1000}),
@@ -22,7 +24,7 @@ defmodule Holt.TwinsTest do
     cluster = Lab.cluster(3, children: children, default: [redistribution: :passive])
     nodes = Kinds.ready(cluster.nodes)
     for node <- nodes, do: Test.call(node, :logger, :set_primary_config, [:level, :none])
-    [nodes: nodes]
+    cluster
   end
 
   setup %{nodes: nodes} do
@@ -53,6 +55,24 @@ defmodule Holt.TwinsTest do
     await_gone([c], Map.keys(retries))
     heal(nodes)
     await_gone(nodes, Map.keys(twins))
+  end
+
+  test "a twin ends although the caller's node has been replaced" do
+    %{nodes: [a, b, c] = nodes} = cluster = cluster()
+    Netsplit.settle(nodes)
+    {twins, retries} = start_twice(nodes, [:terminated, :kept])
+    for {{_, {:terminated, _}} = key, pid} <- retries, do: terminate(c, key, pid)
+
+    d = Test.add_node(cluster, connect: false)
+    :ok = Test.partition([a, b], [d])
+    :ok = Test.heal(c, d)
+    Netsplit.await_replicated([c, d])
+    :ok = Test.kill(c)
+    heal([a, b, d])
+
+    {kept, terminated} = Enum.split_with(Map.keys(twins), &wanted?/1)
+    await_gone([a, b, d], terminated)
+    Kinds.once([a, b, d], kept)
   end
 
   test "a child that is still wanted runs once", %{nodes: [a, b, c] = nodes} do

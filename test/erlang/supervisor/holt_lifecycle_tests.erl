@@ -54,6 +54,11 @@ exit_by_a_link_is_neither_final_nor_a_crash_test() ->
     Own = {exited, shutdown, Exit#{by_link := false}},
     ?assertMatch({_, [{finish, []}]}, play([Own], running(5000))).
 
+loser_of_a_name_takes_no_slot_of_a_failover_test() ->
+    Exit = #{now => 0, node => running, on_handoff => false, by_link => false},
+    {_, Actions} = play([{lost_name, 1}, {exited, killed, Exit}], running(5000)),
+    ?assertEqual({enqueue, start, retry, 0}, lists:last(Actions)).
+
 shutdown_during_a_stop_restarts_a_transient_child_but_no_temporary_one_test() ->
     Exit = #{now => 0, node => running, on_handoff => false, by_link => false, in_stop => true},
     {Transient, _} = play([{exited, shutdown, Exit}], running(5000)),
