@@ -196,6 +196,9 @@ blame(ignore, [Refusal | _]) ->
     {Refusal, exclusive};
 blame({error, {already_started, Holder}}, [{_, _, Holder} = Refusal | _]) ->
     {Refusal, exclusive};
+blame({error, {already_started, undefined}}, [Refusal | _]) ->
+    %% OTP looks the holder up after the refusal, when the name may be free.
+    {Refusal, exclusive};
 blame({error, Reason} = Result, [{_, _, Holder} = Refusal | Refusals]) ->
     case is_pid(Holder) andalso holt_child:mentions(Reason, fun(Term) -> Term =:= Holder end) of
         true -> {Refusal, failed};
