@@ -23,6 +23,7 @@
 #include "nif_instance.h"
 #include "nif_listing.h"
 #include "nif_map.h"
+#include "nif_marks.h"
 #include "nif_metrics.h"
 #include "nif_names.h"
 #include "nif_owners.h"
@@ -115,6 +116,11 @@ static ErlNifFunc functions[] = {
   { "child_rank", 2, nif_child_rank, 0 },
   { "child_displaced", 2, nif_child_displaced, 0 },
   { "child_renew", 2, nif_child_renew, 0 },
+  { "child_revoke", 3, nif_child_revoke, 0 },
+  { "child_end_revoked", 3, nif_child_end_revoked, 0 },
+  { "child_note_drop", 2, nif_child_note_drop, 0 },
+  { "child_drop", 2, nif_child_drop, 0 },
+  { "child_was_dropped", 3, nif_child_was_dropped, 0 },
   { "child_pass", 5, nif_child_pass, 0 },
   { "child_give", 3, nif_child_give, 0 },
   { "child_get", 2, nif_child_get, 0 },

@@ -169,6 +169,25 @@ defmodule Holt.PreviousReleaseTest do
     end
   end
 
+  @tag :extended
+  test "the earlier release passes a mark on, and shows no child for it" do
+    {children, instances} = Enum.unzip(tree())
+    cluster = Lab.cluster(1, children: children)
+    [writer, old] = nodes = cluster.nodes ++ [Test.add_node(cluster, args: @old)]
+    Lab.ready(nodes, instances)
+    start(writer, child: 1)
+    [{id, _, _, _}] = Test.call(writer, Holt.Supervisor, :which_children, [Lab.Unique])
+    {actor, seq} = Test.call(writer, :holt_nif, :child_origin, [Lab.Unique, id])
+    {:ok, _} = Test.call(writer, :holt_nif, :child_note_drop, [Lab.Unique, id])
+    :ok = Test.call(writer, :holt_replica, :barrier, [Lab.Unique, 60_000])
+    :ok = Test.kill(writer)
+    assert {1, _} = Test.call(old, :holt_nif, :children_count, [Lab.Unique])
+
+    new = Test.add_node(cluster, args: [])
+    dropped? = fn -> Test.call(new, :holt_nif, :child_was_dropped, [Lab.Unique, actor, seq]) end
+    Lab.await(dropped?)
+  end
+
   # The writes are checked before the losers hand their states over, and after.
   for {majority, minority} <- [old: :new, new: :old] do
     @tag :extended
