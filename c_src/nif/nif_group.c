@@ -301,8 +301,8 @@ list_member(void *user, const struct holt_member *member, bool own,
                        enif_make_uint64(env, count)));
 }
 
-/* spread(Name, Key) -> [{own | Member, Count}] | {invalid, Reason}: who has
- * registered how many of the rows. */
+/* spread(Name, Key) -> [{own | Member, Count}] | {invalid, Reason}: the
+ * members that a message to the group goes to, and how many rows each shows. */
 ERL_NIF_TERM
 nif_spread(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
@@ -317,8 +317,13 @@ nif_spread(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   }
   struct nif_list list;
   nif_list_init(&list, env, call.instance);
-  holt_replica_spread(call.instance->replica, holt_key_bytes(&call.key),
-                      holt_key_size(&call.key), list_member, &list);
+  const struct holt_replica *const replica = call.instance->replica;
+  const uint8_t *const key = holt_key_bytes(&call.key);
+  const size_t key_size = holt_key_size(&call.key);
+  if (!call.instance->members_only) {
+    holt_replica_spread_rest(replica, key, key_size, list_member, &list);
+  }
+  holt_replica_spread(replica, key, key_size, list_member, &list);
   nif_read_unlock(call.instance);
   nif_call_end(&call);
   return list.list;

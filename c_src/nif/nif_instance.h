@@ -73,7 +73,7 @@ struct nif_instance {
   ErlNifMutex *writers;    /* First come, first served; cheap to wait for. */
   ErlNifRWLock *lock;
   struct holt_mem mem;
-  struct holt_tuning tuning; /* Set once, as are the next eight. */
+  struct holt_tuning tuning; /* Set once, as are the next nine. */
   uint64_t orphan_ms;        /* For whoever watches the root. */
   uint64_t options_hash;     /* Of the options that stay in Erlang. */
   uint64_t policy;           /* HOLT_POLICY_ */
@@ -82,6 +82,7 @@ struct nif_instance {
   bool duplicate;    /* Keys are. */
   bool group;        /* And a process has a key once. */
   bool owner_only;   /* Nobody else may unregister. */
+  bool members_only; /* A publish skips the nodes without a known member. */
   uint64_t quorum;   /* Members present; or NIF_MAJORITY. */
   uint64_t declared; /* Members in a list; 0: there is none. */
   bool quorate;      /* They are, at the last look. */

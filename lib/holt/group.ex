@@ -91,7 +91,11 @@ defmodule Holt.Group do
   Starts a scope on this node and links it to the caller.
 
   The options and results are those of `Holt.Registry.start_link/1`, except `:keys` and the three
-  conflict options. `:name` is required.
+  conflict options. `:name` is required. It also takes:
+
+    * `:publish` - where `publish/3` and `multi_call/4` send. `:all` (default) is every node of the
+      scope. `:members` is only the nodes with a known member, which saves traffic, but a process
+      that has just joined can miss a message.
 
   ## Examples
 
@@ -299,7 +303,8 @@ defmodule Holt.Group do
   Sends `message` to every process in `group`, including the caller if it is a member.
 
   Returns `{:ok, count}` with the number of members known locally. One message travels to each node
-  and is delivered there. Delivery is not acknowledged.
+  of the scope and is delivered there. So it also reaches a process that has just joined, unless the
+  connection to its node is full or the scope has `publish: :members`. Delivery is not acknowledged.
 
   While connections stay up, each member receives one sender's messages in order. A direct send to a
   remote member can overtake an earlier published message.
@@ -333,7 +338,8 @@ defmodule Holt.Group do
 
   Returns `{[{pid, reply}], bad_pids}`. `bad_pids` lists the members that exited or did not reply
   within `timeout` milliseconds, and the caller if it is a member. An unresponsive node adds up to
-  half a second. Late replies are discarded.
+  half a second. Late replies are discarded. It reaches a process that has just joined as
+  `publish/3` does.
 
   ## Examples
 

@@ -32,6 +32,7 @@ defmodule Holt.Names do
 
     * `:restart` - the default restart type: `:temporary` (default), `:transient` or `:permanent`.
     * `:start_ms` - the time limit for a start function, or `:infinity`. Defaults to 30,000.
+    * `:publish` - `:all` (default) or `:members`, as in `Holt.Group.start_link/1`.
   """
   @spec start_link(options()) :: Supervisor.on_start()
   defdelegate start_link(options), to: :holt_names

@@ -53,6 +53,7 @@
     | removals
     | hangs
     | calls
+    | publishes
     | moves
     | states.
 

@@ -16,6 +16,8 @@
     delta_crdt_options, value_bytes_max
 ]).
 
+-define(OF_SCOPE, [publish]).
+
 -spec table() -> holt_validator:table().
 table() ->
     [
@@ -34,10 +36,11 @@ parse(Options) ->
         ToCheck = maps:with(?FIXED ++ holt_validator:names(table()), Given),
         Own = maps:remove(conflict_exit, checked(holt_validator:validate(ToCheck, table()))),
         OfSupervisor = maps:with(holt_child_options:names(), Given),
-        OfRegistry = maps:without(maps:keys(Own) ++ maps:keys(OfSupervisor), Given),
+        OfRegistry = maps:without(?OF_SCOPE ++ maps:keys(Own) ++ maps:keys(OfSupervisor), Given),
         Registry = checked(holt_options:parse(OfRegistry)),
         Common = maps:without(?OF_REGISTRY, OfRegistry),
-        {ok, with_parts(Registry, Common, OfSupervisor, Own)}
+        Scope = checked(holt_options:parse_scope(maps:with(?OF_SCOPE, Given), Common)),
+        {ok, with_parts(Registry, Scope, Common, OfSupervisor, Own)}
     catch
         throw:{?MODULE, Cause} -> {error, Cause}
     end.
@@ -46,13 +49,14 @@ parse(Options) ->
 checked({ok, Result}) -> Result;
 checked({error, Cause}) -> throw({?MODULE, Cause}).
 
--spec with_parts(holt_options:config(), map(), map(), map()) -> holt_options:config().
-with_parts(#{name := Name, members := Members} = Registry, Common, OfSupervisor, Own) ->
+-spec with_parts(Config, Config, map(), map(), map()) -> Config when
+    Config :: holt_options:config().
+with_parts(#{name := Name, members := Members} = Registry, Scope, Common, OfSupervisor, Own) ->
     %% A part's name may be longer than a user's, so it is set after the check.
     Part = fun(Id, Config) ->
         Config#{name := holt_parts:name(Name, Id), members := holt_parts:members(Members, Id)}
     end,
-    Groups = Part(groups, checked(holt_options:parse_scope(Common))),
+    Groups = Part(groups, Scope),
     Failover = OfSupervisor#{restart_temporary_on_node_down => true},
     #{name := Sup, children := Children} =
         Supervisor = Part(processes, checked(holt_child_options:parse(Failover, Common))),

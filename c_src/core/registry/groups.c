@@ -7,6 +7,7 @@
  * counted, and left out as a whole where its actor is not seen. */
 #include "registry/registry_state.h"
 #include "store/rows_state.h"
+#include "sync/presence.h"
 
 /* The rows of one actor under a key: the first, and how many. */
 struct part {
@@ -234,6 +235,59 @@ holt_replica_spread(const struct holt_replica *replica, const uint8_t *key,
     at = part_at(rows, key_ref, at, &part);
     if (part.actor->shown) {
       visit(user, &part.actor->member, part.actor == replica->self, part.count);
+    }
+  }
+}
+
+static bool
+shows_rows(const struct holt_rows *rows, uint32_t key_ref,
+           const struct holt_actor *actor)
+{
+  if (key_ref == 0 || !actor->shown) {
+    return false;
+  }
+  return holt__is_entry(rows, key_ref)
+           ? holt__cell_find(rows, key_ref, actor->slot) != 0
+           : holt_row_actor(rows, holt_row_at(rows, key_ref)) == actor;
+}
+
+static bool
+is_present_member(const struct holt_actor *actor)
+{
+  return holt_is_member(actor) && holt_present(actor);
+}
+
+/* A member that has restarted can have several actors.  The first present one
+ * stands for it, unless one of them shows rows. */
+static bool
+stands_for_rest(const struct holt_replica *replica, uint32_t key_ref,
+                const struct holt_actor *actor)
+{
+  const struct holt_rows *const rows = &replica->rows;
+  const struct holt_actor *first = NULL;
+  for (const struct holt_actor *life = holt_rows_life(rows, &actor->member);
+       life != NULL; life = holt_rows_life_next(rows, life)) {
+    if (life == replica->self || shows_rows(rows, key_ref, life)) {
+      return false;
+    }
+    if (first == NULL && is_present_member(life)) {
+      first = life;
+    }
+  }
+  return first == actor;
+}
+
+void
+holt_replica_spread_rest(const struct holt_replica *replica, const uint8_t *key,
+                         size_t key_size, holt_spread_fn visit, void *user)
+{
+  const struct holt_rows *const rows = &replica->rows;
+  const uint32_t key_ref = holt__key_lookup(rows, key, key_size);
+  for (const struct holt_actor *actor = rows->actor_list; actor != NULL;
+       actor = actor->next) {
+    if (actor != replica->self && is_present_member(actor) &&
+        stands_for_rest(replica, key_ref, actor)) {
+      visit(user, &actor->member, false, 0);
     }
   }
 }

@@ -151,6 +151,15 @@ options_reach_the_native_code_as_numbers(_Config) ->
     ?assertEqual(#{policy => 2}, Native(#{keys => duplicate})),
     ?assertEqual(#{policy => 16#0101}, Native(#{conflict => keep_oldest})),
     ?assertEqual(#{policy => 16#0201}, Native(#{conflict => {?MODULE, decide}})),
+    ?assertEqual(#{policy => 16#0102}, Native(#{keys => group, publish => all})),
+    ?assertMatch(#{members_only := 1}, Native(#{keys => group, publish => members})),
+    ?assertMatch(
+        {error, {bad_option, publish, some, _}},
+        holt_options:parse_scope(#{name => reg, publish => some})
+    ),
+    ?assertEqual(
+        {error, {unknown_option, publish}}, holt_options:parse(#{name => reg, publish => all})
+    ),
     ?assertEqual(#{owner_only => 1, quorum => 3}, Native(#{owner_only => true, quorum => 3})),
     ?assertEqual(#{quorum => Majority}, Native(#{quorum => majority, owner_only => false})).
 

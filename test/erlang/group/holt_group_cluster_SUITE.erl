@@ -20,6 +20,11 @@ all() ->
         one_message_goes_to_each_node,
         messages_arrive_in_order,
         members_of_all_nodes_are_asked,
+        a_join_that_is_on_its_way_counts,
+        the_option_members_leaves_other_nodes_out,
+        a_node_outside_the_scope_gets_nothing,
+        a_slow_new_member_is_waited_for,
+        a_frozen_node_without_a_member_blocks_no_publisher,
         cut_is_bridged_by_who_reaches_both,
         process_in_many_groups_dies,
         lost_node_is_one_message,
@@ -292,6 +297,139 @@ members_of_all_nodes_are_asked(Config) ->
     ?assertEqual([{Pid, {Pid, node(Pid)}} || Pid <- lists:sort(Pids)], lists:sort(Replies)),
     ?assertEqual({messages, []}, Left).
 
+%% The second round follows a leave that A has seen.
+a_join_that_is_on_its_way_counts(Config) ->
+    {Scope, [A, B, _] = Nodes} = start(Config),
+    ok = holt_ct:await_ready(Nodes, holt_default),
+    Default = holt_parts:name(holt_default, groups),
+    holt_ct:await(A, fun() -> length(holt_cluster:members(Default)) =:= 3 end),
+    Round = fun(Replica, Apply) ->
+        [Page, Server] = [collector(B), holder(B)],
+        Ask = fun() -> Apply(A, multi_call, [hall, {do, fun() -> asked end}]) end,
+        without_replication(A, Replica, fun() ->
+            ok = Apply(B, join, [room, Page]),
+            ok = Apply(B, join, [hall, Server]),
+            ?assertEqual([], Apply(A, members, [room])),
+            _ = [Apply(A, publish, [room, N]) || N <- [1, 2]],
+            %% On an overloaded machine, B may answer too late.
+            holt_ct:wait_until(fun() -> lists:member(Ask(), [{[{Server, asked}], []}, [asked]]) end)
+        end),
+        holt_ct:await_equal([1, 2], fun() -> collected(Page) end),
+        await_counts([A], Replica, room, 1),
+        ok = Apply(B, leave, [room, Page]),
+        ok = Apply(B, leave, [hall, Server]),
+        [await_counts([A], Replica, Group, 0) || Group <- [room, hall]]
+    end,
+    InScope = fun(Node, F, Arguments) -> holt_ct:call(Node, holt_group, F, [Scope | Arguments]) end,
+    InDefault = fun(Node, F, Arguments) -> holt_ct:call(Node, holt, F, Arguments) end,
+    [Round(Scope, InScope) || _ <- [1, 2]],
+    Round(Default, InDefault).
+
+%% One sender's messages arrive in order, so the second one shows that the first was not sent.
+the_option_members_leaves_other_nodes_out(Config) ->
+    [A, B | _] = nodes_of(Config),
+    Name = registry(Config),
+    Play = fun(Module, Scope) ->
+        holt_ct_cluster:everywhere([A, B], fun() ->
+            {ok, Root} = Module:start_link(#{name => Name, publish => members}),
+            unlink(Root)
+        end),
+        ok = holt_ct:await_ready([A, B], Scope),
+        Page = collector(B),
+        at(A, fun() ->
+            without_replication(A, Scope, fun() ->
+                ok = erpc:call(B, Module, join, [Name, room, Page]),
+                _ = Module:publish(Name, room, early),
+                Module:multi_call(Name, room, early)
+            end),
+            holt_ct:await_equal(1, fun() -> holt_group:count(Scope, room) end),
+            Module:publish(Name, room, late)
+        end),
+        holt_ct:await_equal([late], fun() -> collected(Page) end),
+        holt_ct_cluster:everywhere([A, B], fun() -> ok = Module:stop(Name) end)
+    end,
+    Play(holt_group, Name),
+    Play(holt_names, holt_parts:name(Name, groups)).
+
+%% C has a scope of the same name to itself.
+a_node_outside_the_scope_gets_nothing(Config) ->
+    [A, _, C] = nodes_of(Config),
+    Scope = registry(Config),
+    true = start_scope(A, Scope),
+    Page = collector(C),
+    at(C, fun() ->
+        {ok, Root} = holt_group:start_link(#{name => Scope, members => []}),
+        true = unlink(Root),
+        ok = holt_group:join(Scope, room, Page)
+    end),
+    at(A, fun() ->
+        {ok, 0} = holt_group:publish(Scope, room, private),
+        {holt_publisher:of_caller(), C} ! {holt_publish, Scope, room, last}
+    end),
+    holt_ct:await_equal([last], fun() -> collected(Page) end).
+
+%% A learns of the member only during the call, and the reply takes longer than a node without a
+%% known member has.  On an overloaded machine the join may come too late, so the call is repeated.
+a_slow_new_member_is_waited_for(Config) ->
+    {Scope, [A, B, _]} = start(Config),
+    Replica = holt_ct:call(A, erlang, whereis, [holt_replica:process_name(Scope)]),
+    Server = holder(B),
+    Slowly = fun() ->
+        ok = sys:resume(Replica),
+        timer:sleep(800)
+    end,
+    Call = fun() ->
+        Group = erlang:unique_integer(),
+        ok = sys:suspend(Replica),
+        ok = erpc:call(B, holt_group, join, [Scope, Group, Server]),
+        holt_group:multi_call(Scope, Group, {do, Slowly}, infinity)
+    end,
+    holt_ct:await_equal({[{Server, ok}], []}, fun() -> at(A, Call) end).
+
+%% With A's replica suspended, B stays a member for as long as it is frozen.
+a_frozen_node_without_a_member_blocks_no_publisher(Config) ->
+    {Scope, [A, B, C]} = start(Config),
+    [Page, Server] = [collector(C), holder(C)],
+    ok = at(C, fun() -> holt_group:join(Scope, room, Page) end),
+    ok = at(C, fun() -> holt_group:join(Scope, hall, Server) end),
+    [await_counts([A], Scope, Group, 1) || Group <- [room, hall]],
+    Ask = fun() ->
+        Answers = holt_group:multi_call(Scope, hall, {do, fun() -> asked end}, infinity),
+        ?assertEqual({[{Server, asked}], []}, Answers)
+    end,
+    without_replication(A, Scope, fun() ->
+        ok = holt_test:freeze(B),
+        try
+            at(A, fun() ->
+                Ask(),
+                %% The first of these fills the connection while it is being sent.
+                Large = binary:copy(<<0:8192>>, 32 * 1024),
+                [{ok, 0} = holt_group:publish(Scope, empty, Large) || _ <- [1, 2]],
+                ?assertEqual(nosuspend, erlang:send({nobody, B}, probe, [nosuspend, noconnect])),
+                {ok, 1} = holt_group:publish(Scope, room, hello),
+                Ask(),
+                ?assert(lists:member(B, nodes()))
+            end)
+        after
+            ok = holt_test:thaw(B)
+        end
+    end),
+    holt_ct:await_equal([hello], fun() -> collected(Page) end).
+
+%% Runs `Fun' while the node's replica applies nothing of its peers.
+without_replication(Node, Scope, Fun) ->
+    Replica = holt_replica:process_name(Scope),
+    Sys = fun
+        (F) when Node =:= node() -> sys:F(Replica);
+        (F) -> holt_ct:call(Node, sys, F, [Replica])
+    end,
+    ok = Sys(suspend),
+    try
+        Fun()
+    after
+        ok = Sys(resume)
+    end.
+
 %% One node does not answer, another ends; who is there still answers, in bounded time.
 members_are_asked_while_nodes_fail(Config) ->
     Scope = registry(Config),
@@ -484,9 +622,27 @@ scope_is_held_by_a_daemon(Config) ->
         ?assertEqual(100, length(gen_server:call({holtd, Daemon}, {lookup, Scope, room}))),
         ?assertEqual({ok, 100}, holt_group:publish(Scope, room, hello)),
         {Replies, []} = holt_group:multi_call(Scope, room, {do, fun() -> fine end}),
-        ?assertEqual([{Pid, fine} || Pid <- lists:sort(Pids)], lists:sort(Replies))
+        ?assertEqual([{Pid, fine} || Pid <- lists:sort(Pids)], lists:sort(Replies)),
+        holt_ct:wait_until(fun() -> is_told_of_missing_publisher(Scope, Daemon) end)
     end),
     ok = holt_test:stop(Cluster).
+
+%% A daemon without a socket never answers a call.  The caller learns that, and need not wait.
+is_told_of_missing_publisher(Scope, Daemon) ->
+    {Caller, Monitor} = spawn_monitor(fun() ->
+        receive
+            go -> {[], []} = holt_group:multi_call(Scope, empty, hello)
+        end
+    end),
+    1 = erlang:trace(Caller, true, ['receive']),
+    Caller ! go,
+    receive
+        {'DOWN', Monitor, process, Caller, Reason} -> ?assertEqual(normal, Reason)
+    end,
+    receive
+        {trace, _, 'receive', {_Ref, nodedown, Daemon}} -> true
+    after 0 -> false
+    end.
 
 %% What comes from other nodes may be anything.
 strangers_are_not_heard(Config) ->

@@ -140,6 +140,47 @@ group_is_spread_over_members(void)
   pair_end(&f.pair, &f.heap);
 }
 
+static void
+see_rest(void *user, const struct holt_member *member, bool own, size_t count)
+{
+  unsigned *const ends = user;
+  const unsigned end = 1u << (member->node[0] - 'a');
+  CU_ASSERT(!own && count == 0 && (*ends & end) == 0);
+  *ends |= end;
+}
+
+/* Returns a bit for each end that is visited. */
+static unsigned
+rest_of(const struct pair *pair, unsigned at, const char *text)
+{
+  uint8_t key[64];
+  const size_t size = pair_key(text, key);
+  unsigned ends = 0;
+  holt_replica_spread_rest(pair->replica[at], key, size, see_rest, &ends);
+  return ends;
+}
+
+static void
+rest_is_the_present_peers_without_a_row(void)
+{
+  struct fixture f;
+  fixture_init(&f, 3);
+  CU_ASSERT_EQUAL(pair_register(&f.pair, 1, "hall", 1), 0);
+  CU_ASSERT_EQUAL(pair_register(&f.pair, 0, "room", 1), 0);
+  CU_ASSERT_EQUAL(pair_register(&f.pair, 2, "room", 1), 0);
+  CU_ASSERT_EQUAL(rest_of(&f.pair, 0, "room"), 0b110);
+  pair_run(&f.pair);
+  CU_ASSERT_EQUAL(rest_of(&f.pair, 0, "room"), 0b010);
+  CU_ASSERT_EQUAL(rest_of(&f.pair, 1, "room"), 0b000);
+  CU_ASSERT_EQUAL(rest_of(&f.pair, 0, "hall"), 0b100);
+  CU_ASSERT_EQUAL(rest_of(&f.pair, 0, "cellar"), 0b110);
+  pair_disconnect(&f.pair, 0, 2);
+  pair_disconnect(&f.pair, 1, 2);
+  pair_wait(&f.pair, 2000);
+  CU_ASSERT_EQUAL(rest_of(&f.pair, 0, "cellar"), 0b010);
+  pair_end(&f.pair, &f.heap);
+}
+
 static bool
 is_afar(const struct pair *pair, unsigned at, const char *text,
         const char *node, uint32_t creation, uint32_t id)
@@ -372,6 +413,7 @@ test_groups_suite(void)
   CU_pSuite suite = CU_add_suite("groups", NULL, NULL);
   CU_ADD_TEST(suite, members_are_listed_by_whose_they_are);
   CU_ADD_TEST(suite, group_is_spread_over_members);
+  CU_ADD_TEST(suite, rest_is_the_present_peers_without_a_row);
   CU_ADD_TEST(suite, processes_of_others_are_found);
   CU_ADD_TEST(suite, tour_of_own_rows);
   CU_ADD_TEST(suite, tour_sees_nobody_twice);
