@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/log.h"
 #include "socket/state.h"
 
 #define PUBLISHER_PREFIX "holt_publisher_"
@@ -11,6 +12,11 @@
 
 /* The programs of a group share one copy of a message from this size on. */
 #define SHARED_BYTES_MIN 1024u
+
+/* A node without a known member is skipped while more is queued for it.  This
+ * leaves most of CONGESTED_BYTES to the requests that have to wait for it. */
+#define SKIP_BYTES MEBIBYTES(1)
+#define SKIP_LOG_MS 10'000u
 
 bool
 server_knows_name(struct term_slice name)
@@ -143,6 +149,12 @@ way_to(const struct delivery *delivery, const struct holt_member *member)
   return search.peer;
 }
 
+static size_t
+queued_for(const struct delivery *delivery, const struct dist_peer *peer)
+{
+  return dist_peer_queued(peer) + fences_held_bytes(delivery->program, peer);
+}
+
 /* Programs are left out: one that does not read must not hold up a group. */
 static void
 measure_member(void *user, const struct holt_member *member, bool own,
@@ -151,10 +163,7 @@ measure_member(void *user, const struct holt_member *member, bool own,
   struct delivery *const delivery = user;
   const struct dist_peer *const peer = own ? NULL : way_to(delivery, member);
   delivery->members += count;
-  const size_t queued =
-    peer != NULL
-      ? dist_peer_queued(peer) + fences_held_bytes(delivery->program, peer)
-      : 0;
+  const size_t queued = peer != NULL ? queued_for(delivery, peer) : 0;
   if (queued > delivery->queued) {
     delivery->queued = queued;
   }
@@ -170,6 +179,38 @@ send_to_member(void *user, const struct holt_member *member, bool own,
   if (own) {
     (void)visit_programs(delivery, send_to_program);
   } else if (peer != NULL) {
+    send_to_publisher(delivery, peer, member);
+  }
+}
+
+static void
+log_skipped(struct server *server, const struct dist_peer *peer)
+{
+  const uint64_t now_ms = uv_now(server->config.loop);
+  if (now_ms >= server->next_skip_log_ms) {
+    server->next_skip_log_ms = now_ms + SKIP_LOG_MS;
+    log_info("a message to a group skipped %s, whose connection is full. No "
+             "member is known there, so only a process that has just joined "
+             "can miss it",
+             dist_peer_node(peer));
+  }
+}
+
+/* A join on this member may not have arrived yet.  The program never waits for
+ * such a member, and nothing is relayed to it. */
+static void
+send_if_free(void *user, const struct holt_member *member,
+             [[maybe_unused]] bool own, [[maybe_unused]] size_t count)
+{
+  struct delivery *const delivery = user;
+  struct dist_peer *const peer = dist_peer_by_node(
+    delivery->server->config.dist, member->node, member->node_size);
+  if (peer == nullptr) {
+    return;
+  }
+  if (queued_for(delivery, peer) > SKIP_BYTES) {
+    log_skipped(delivery->server, peer);
+  } else {
     send_to_publisher(delivery, peer, member);
   }
 }
@@ -199,6 +240,10 @@ publish_request(struct program *program, const struct request *request)
     socket_write_u32(count + 1, (uint32_t)delivery.members);
     holt_replica_spread(replica, group.bytes, group.size, send_to_member,
                         &delivery);
+    if (!instance_settings(scope)->members_only) {
+      holt_replica_spread_rest(replica, group.bytes, group.size, send_if_free,
+                               &delivery);
+    }
     program_result(program, request->id, SOCKET_OK,
                    term_slice(count, sizeof count));
   }

@@ -21,9 +21,13 @@ groups() ->
             receives_exit_signals, programs_call_each_other, joins_groups, others_change_its_names,
             conflicts_follow_the_rule, respects_the_quorum, registers_again_after_a_restart,
             loses_its_peer, mistakes_have_a_text, a_thousand_clients, requests_survive_moves,
-            calls_through_the_relay, a_group_shares_a_large_message
+            calls_through_the_relay, a_group_shares_a_large_message,
+            a_join_that_is_on_its_way_counts, follows_the_option_publish
         ]},
-        {alone, [], [nodes_without_a_relay, an_oversized_message_is_logged]}
+        {alone, [], [
+            nodes_without_a_relay, an_oversized_message_is_logged,
+            a_frozen_node_without_a_member_refuses_no_publish
+        ]}
     ].
 
 init_per_suite(Config) -> holt_ct_daemon:init_suite(holt_ct_daemon:init_case(none, Config)).
@@ -190,6 +194,54 @@ joins_groups(Config) ->
         ok = call(B, holt_group, leave, [Scope, other, SilentPid]),
         ?assertMatch({ok, _, 0}, run(C, publish, Scope, other, hello)),
         holt_ct_program:stop(Silent)
+    end).
+
+%% A suspended replica neither sends its node's joins nor applies those of the daemon.
+a_join_that_is_on_its_way_counts(Config) ->
+    with_program(holt_group, #{}, Config, fun(Scope, [A, B], C, Pid) ->
+        {ok, Server} = call(A, gen_server, start, [?MODULE, [], []]),
+        [ok = call(Node, sys, suspend, [holt_replica:process_name(Scope)]) || Node <- [A, B]],
+        ok = call(A, holt_group, join, [Scope, room, Server]),
+        ?assertMatch({ok, _, 0}, run(C, publish, Scope, room, {send, Pid, heard})),
+        ?assertEqual({info, heard, none}, next(C)),
+        ?OK = run(C, join, Scope, hall, meta),
+        ?assertEqual({ok, 0}, call(A, holt_group, publish, [Scope, hall, news])),
+        ?assertEqual({info, news, none}, next(C)),
+        %% On an overloaded machine, the program may reply too late.
+        holt_ct:await_equal({[{Pid, 21}], []}, fun() ->
+            Caller = async(A, holt_group, multi_call, [Scope, hall, read, infinity]),
+            {call, read, _} = next(C),
+            ?OK = run(C, reply, null, null, 21),
+            await(Caller)
+        end),
+        [ok = call(Node, sys, resume, [holt_replica:process_name(Scope)]) || Node <- [A, B]]
+    end).
+
+%% A program's messages arrive in order, so the second one shows that the first was not sent.
+follows_the_option_publish(Config) ->
+    with_program(holt_group, #{publish => members}, Config, fun(Scope, [A, _], C, Pid) ->
+        Replica = holt_replica:process_name(Scope),
+        {ok, Server} = call(A, gen_server, start, [?MODULE, [], []]),
+        ok = call(A, sys, suspend, [Replica]),
+        ok = call(A, holt_group, join, [Scope, room, Server]),
+        ?assertMatch({ok, _, 0}, run(C, publish, Scope, room, {send, Pid, early})),
+        ok = call(A, sys, resume, [Replica]),
+        Publish = fun() -> element(3, run(C, publish, Scope, room, {send, Pid, late})) end,
+        holt_ct:await_equal(1, Publish),
+        ?assertEqual({info, late, none}, next(C))
+    end).
+
+%% Afterwards the connection still has room for a send.
+a_frozen_node_without_a_member_refuses_no_publish(Config) ->
+    with_program(holt_group, #{}, Config, fun(Scope, [_, B], C, _) ->
+        Large = binary:copy(<<0>>, 500000),
+        ok = holt_test:freeze(B),
+        try
+            [?OK = run(C, publish, Scope, room, Large) || _ <- lists:seq(1, 60)],
+            ?OK = run(C, send, null, {nobody, B}, hello)
+        after
+            ok = holt_test:thaw(B)
+        end
     end).
 
 others_change_its_names(Config) ->
