@@ -31,6 +31,8 @@ read_pair(struct settings *settings, struct holt_etf_reader *reader)
       term_is_atom(value, "entities") ? SETTINGS_ENTITIES : SETTINGS_CHILDREN;
   } else if (term_is_atom(key, "strategy")) {
     settings->strategy = strategy_named(value);
+  } else if (term_is_atom(key, "publish")) {
+    settings->members_only = term_is_atom(value, "members");
   }
   return !term_is_atom(key, "listed") ||
          term_read_uint(&number, &settings->listed);

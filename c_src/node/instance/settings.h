@@ -17,9 +17,10 @@ enum settings_content {
 
 /* Zeroed, there is no quorum, and placement is by hash. */
 struct settings {
-  bool majority;   /* The quorum is a majority, */
-  uint64_t quorum; /* or else this many members. */
-  uint64_t listed; /* The size of the member list; 0 without one. */
+  bool majority;     /* The quorum is a majority, */
+  uint64_t quorum;   /* or else this many members. */
+  uint64_t listed;   /* The size of the member list; 0 without one. */
+  bool members_only; /* The option `publish` is `members`. */
   enum settings_content content;
   const char *strategy; /* Constant text, or NULL. */
 };

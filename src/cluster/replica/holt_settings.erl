@@ -4,7 +4,7 @@
 %%
 %% The daemon needs the quorum for its health report and for the names of C programs.  Of a
 %% supervisor it shows what it places, and where.  It refuses names in the registry of an entity
-%% type.
+%% type.  Its programs publish as the scope's option `publish' says.
 -module(holt_settings).
 
 -export([new/1, send/4]).
@@ -12,7 +12,10 @@
 -export_type([settings/0]).
 
 -opaque settings() :: #{
-    quorum := majority | non_neg_integer(), places => entities | children, strategy => strategy()
+    quorum := majority | non_neg_integer(),
+    places => entities | children,
+    strategy => strategy(),
+    publish => members
 }.
 -type strategy() :: hash | random | local | custom.
 
@@ -25,6 +28,8 @@ new(#{name := Name, children := #{distribution := Distribution}} = Config) ->
             false -> children
         end,
     #{quorum => quorum(Config), places => Places, strategy => strategy(Distribution)};
+new(#{native := #{members_only := 1}} = Config) ->
+    #{quorum => quorum(Config), publish => members};
 new(#{name := Name} = Config) ->
     case holt_fenced:is_fenced(Name) of
         true -> #{quorum => quorum(Config), places => entities};
