@@ -137,9 +137,9 @@
   XX(116, ADOPTED_SILENTLY, "an adopted voter state is not answered")          \
   XX(117, FEW_UNRELAYED, "fewer than four voters do not relay a change")       \
   XX(118, OWNER_UNTOLD, "a vote does not reach the ballot's owner")            \
-  XX(130, RANKED_UNAWARE, "names keep their rank when a netsplit is noticed")  \
-  XX(131, REVOKED_RUNS, "a revoked start outlives the repeated one")           \
-  XX(132, WANTED_REVOKED, "a revocation ends a child that is still wanted")
+  XX(134, RANKED_UNAWARE, "names keep their rank when a netsplit is noticed")  \
+  XX(135, REVOKED_RUNS, "a revoked start outlives the repeated one")           \
+  XX(136, WANTED_REVOKED, "a revocation ends a child that is still wanted")
 
 /* True in the build of that mutant only. */
 #define holt_mutant(name) (HOLT_MUTANT == HOLT_MUTANT_##name)
