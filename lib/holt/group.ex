@@ -93,9 +93,9 @@ defmodule Holt.Group do
   The options and results are those of `Holt.Registry.start_link/1`, except `:keys` and the three
   conflict options. `:name` is required. It also takes:
 
-    * `:publish` - where `publish/3` and `multi_call/4` send. `:all` (default) is every node of the
-      scope. `:members` is only the nodes with a known member, which saves traffic, but a process
-      that has just joined can miss a message.
+    * `:publish` - where `publish/3` sends. `:all` (default) is every node of the scope. `:members`
+      is only the nodes with a known member, which saves traffic, but a process that has just joined
+      can miss a message.
 
   ## Examples
 
@@ -338,8 +338,7 @@ defmodule Holt.Group do
 
   Returns `{[{pid, reply}], bad_pids}`. `bad_pids` lists the members that exited or did not reply
   within `timeout` milliseconds, and the caller if it is a member. An unresponsive node adds up to
-  half a second. Late replies are discarded. It reaches a process that has just joined as
-  `publish/3` does.
+  half a second. Late replies are discarded. Only nodes with a known member are asked.
 
   ## Examples
 

@@ -11,11 +11,6 @@
 %% A message to each node and one back.  The collectors get the answers, and end; so who answers
 %% late or twice speaks to nobody, and nothing of it comes to the caller.  Nor does the caller ever
 %% wait for a link that takes nothing: it sends what goes at once, and has others do the rest.
-%%
-%% As with a publish, the peers that show no member are asked too, since a join may be on its way.
-%% Without a member they answer at once.  One that is silent for `WAY_MS' is either unresponsive, or
-%% waits for a new member's reply.  By then the replica has that member's join, and so decides
-%% whether the caller goes on waiting.
 -module(holt_multi_call).
 
 -export([call/4, ask_own/4]).
@@ -31,14 +26,6 @@
 -type asker() :: {pid(), reference(), part(), non_neg_integer()}.
 -type part() :: own | holt_nif:member().
 -type answers() :: {[{pid(), Reply :: term()}], Bad :: [pid()]}.
--type spread() :: [{part(), Count :: non_neg_integer()}].
-
--record(round, {
-    %% The parts that the caller waits for.
-    open :: #{part() => []},
-    answered = [] :: [part()],
-    answers = {[], []} :: answers()
-}).
 
 %% @doc What all members say to a request, and who says nothing in time.
 -spec call(Scope :: atom(), Group :: term(), Request :: term(), holt_remote:timeout_ms()) ->
@@ -47,7 +34,9 @@ call(Scope, Group, Request, TimeoutMs) ->
     %% Of a node that fails meanwhile nobody else could say who was there.
     case {holt_read:pids(Scope, Group, all), holt_nif:spread(Scope, Group)} of
         {Pids, Spread} when is_list(Pids), is_list(Spread) ->
-            {Answers, Failed} = ask(Scope, Spread, Group, Request, TimeoutMs),
+            %% To ask the other nodes too, the caller would have to wait for a frozen one.
+            Parts = [Part || {Part, Count} <- Spread, Count > 0],
+            {Answers, Failed} = ask(Scope, Parts, Group, Request, TimeoutMs),
             with_failed(Failed, Pids, Answers);
         {{invalid, Cause}, _} ->
             {invalid, Cause};
@@ -55,84 +44,56 @@ call(Scope, Group, Request, TimeoutMs) ->
             {invalid, Cause}
     end.
 
--spec ask(atom(), spread(), term(), term(), non_neg_integer()) -> {answers(), Failed :: [part()]}.
-ask(Scope, Spread, Group, Request, TimeoutMs) ->
-    FirstDeadline = holt_deadline:new(?WAY_MS),
+-spec ask(atom(), [part()], term(), term(), non_neg_integer()) -> {answers(), Failed :: [part()]}.
+ask(Scope, Parts, Group, Request, TimeoutMs) ->
     Deadline = holt_deadline:new(min(TimeoutMs + ?WAY_MS, ?TIMER_MS_MAX)),
     Ref = alias(),
-    Publisher = holt_publisher:of_caller(),
-    Message = fun({Name, _} = Member) ->
-        {holt_multi_call, Name, Group, Request, {self(), Ref, Member, TimeoutMs}}
-    end,
-    Known = with_members(Spread),
     %% The others have their own work to do meanwhile.
-    Others = ask_known(Known -- [own], Publisher, Message),
-    Rest = ask_rest(Scope, [Member || {Member, 0} <- Spread], Publisher, Message),
-    Own = [own || lists:member(own, Known)],
-    _ = Own =/= [] andalso ask_own(Scope, Group, Request, {self(), Ref, own, TimeoutMs}),
+    {Others, Unconnected} = holt_publisher:by_connection([{Name, Node} || {Name, Node} <- Parts]),
+    Publisher = holt_publisher:of_caller(),
+    JustLost = [
+        Member
+     || {Name, Node} = Member <- Others,
+        noconnect =:=
+            send(
+                {Publisher, Node},
+                {holt_multi_call, Name, Group, Request, {self(), Ref, Member, TimeoutMs}}
+            )
+    ],
+    Apart = Unconnected ++ JustLost,
+    _ = lists:member(own, Parts) andalso
+        ask_own(Scope, Group, Request, {self(), Ref, own, TimeoutMs}),
     %% After a function clause that ignores `Ref', the compiler makes each receive scan the mailbox.
-    Watchers =
-        [watch([Node || {_, Node} <- Others], Ref) || Others =/= []] ++
-            [watch([{Publisher, Node} || {_, Node} <- Rest], Ref) || Rest =/= []],
-    First = gather(#round{open = maps:from_keys(Own ++ Others ++ Rest, [])}, Ref, FirstDeadline),
-    Last = gather(give_up_on_rest(First, Rest, Scope, Group), Ref, Deadline),
+    Watcher =
+        case Others -- Apart of
+            [] -> none;
+            Asked -> watch([Node || {_, Node} <- Asked], Ref)
+        end,
+    Result = gather(maps:from_keys(Parts -- Apart, []), Ref, Deadline, {[], []}),
     true = unalias(Ref),
-    _ = [exit(Watcher, kill) || Watcher <- Watchers],
+    _ = Watcher =/= none andalso exit(Watcher, kill),
     ok = flush(Ref),
-    {Last#round.answers, Known -- Last#round.answered}.
+    {Answers, Silent} = Result,
+    {Answers, Apart ++ Silent}.
 
--spec with_members(spread() | holt_nif:invalid()) -> [part()].
-with_members({invalid, _}) -> [];
-with_members(Spread) -> [Part || {Part, Count} <- Spread, Count > 0].
+%% To a link that is busy somebody else sends it, as soon as that is possible.
+-spec send({atom(), node()}, tuple()) -> ok | noconnect.
+send(To, Message) ->
+    holt_send:post(To, Message, [noconnect]).
 
-%% Returns the members that were asked.  Another process waits for a full connection.
--spec ask_known([Member], Publisher :: atom(), fun((Member) -> tuple())) -> [Member] when
-    Member :: holt_nif:member().
-ask_known(Members, Publisher, Message) ->
-    {Connected, _Apart} = holt_publisher:by_connection(Members),
-    [
-        Member
-     || {_, Node} = Member <- Connected,
-        holt_send:post({Publisher, Node}, Message(Member), [noconnect]) =:= ok
-    ].
-
--spec ask_rest(atom(), [Member], Publisher :: atom(), fun((Member) -> tuple())) -> [Member] when
-    Member :: holt_nif:member().
-ask_rest(Scope, Members, Publisher, Message) ->
-    {Connected, _Apart} = holt_publisher:by_connection(Members),
-    [
-        Member
-     || {_, Node} = Member <- Connected,
-        holt_publisher:send_if_free(Scope, Publisher, Node, Message(Member))
-    ].
-
-%% Stops waiting for those of `Rest' that have not answered, and still show no process.
--spec give_up_on_rest(#round{}, Rest :: [part()], atom(), term()) -> #round{}.
-give_up_on_rest(#round{open = Open} = Round, Rest, Scope, Group) ->
-    case [Member || Member <- Rest, is_map_key(Member, Open)] of
-        [] ->
-            Round;
-        Silent ->
-            Unresponsive = Silent -- with_members(holt_nif:spread(Scope, Group)),
-            Round#round{open = maps:without(Unresponsive, Open)}
-    end.
-
--spec gather(#round{}, reference(), holt_deadline:deadline()) -> #round{}.
-gather(#round{open = Open} = Round, _Ref, _Deadline) when map_size(Open) =:= 0 ->
-    Round;
-gather(#round{open = Open, answered = Answered, answers = {Replies, Bad}} = Round, Ref, Deadline) ->
+-spec gather(#{part() => []}, reference(), integer(), answers()) ->
+    {answers(), Silent :: [part()]}.
+gather(Asked, _Ref, _Deadline, Answers) when map_size(Asked) =:= 0 ->
+    {Answers, []};
+gather(Asked, Ref, Deadline, {Replies, Bad} = Answers) ->
     receive
-        {Ref, Part, More, MoreBad} when is_map_key(Part, Open) ->
-            Next = #round{
-                open = maps:remove(Part, Open),
-                answered = [Part | Answered],
-                answers = {More ++ Replies, MoreBad ++ Bad}
-            },
-            gather(Next, Ref, Deadline);
+        {Ref, Part, More, MoreBad} when is_map_key(Part, Asked) ->
+            gather(maps:remove(Part, Asked), Ref, Deadline, {More ++ Replies, MoreBad ++ Bad});
         {Ref, nodedown, Node} ->
-            Lost = [Member || {_, At} = Member <- maps:keys(Open), At =:= Node],
-            gather(Round#round{open = maps:without(Lost, Open)}, Ref, Deadline)
-    after holt_deadline:left(Deadline) -> Round
+            Lost = [Member || {_, At} = Member <- maps:keys(Asked), At =:= Node],
+            {All, Silent} = gather(maps:without(Lost, Asked), Ref, Deadline, Answers),
+            {All, Lost ++ Silent}
+    after holt_deadline:left(Deadline) -> {Answers, maps:keys(Asked)}
     end.
 
 -spec flush(reference()) -> ok.
@@ -154,20 +115,14 @@ with_failed(Failed, Pids, {Replies, Bad}) ->
 
 %% Have the caller told when one of these nodes is lost.  To monitor a process there would have the
 %% caller wait for the link.
-%%
-%% Where no member is known, the publisher is watched: a `holtd' without a socket has none.
--spec watch([node() | {Publisher :: atom(), node()}], reference()) -> pid().
-watch(Targets, Ref) ->
+-spec watch([node()], reference()) -> pid().
+watch(Nodes, Ref) ->
     Caller = self(),
     spawn(fun() ->
         Monitor = monitor(process, Caller),
-        lists:foreach(fun watch_one/1, Targets),
+        lists:foreach(fun(Node) -> true = monitor_node(Node, true) end, Nodes),
         watching(Monitor, Ref)
     end).
-
--spec watch_one(node() | {Publisher :: atom(), node()}) -> true | reference().
-watch_one({_, _} = Publisher) -> monitor(process, Publisher);
-watch_one(Node) -> monitor_node(Node, true).
 
 -spec watching(Caller :: reference(), reference()) -> ok.
 watching(Caller, Ref) ->
@@ -176,10 +131,7 @@ watching(Caller, Ref) ->
             _ = Ref ! {Ref, nodedown, Node},
             watching(Caller, Ref);
         {'DOWN', Caller, process, _, _} ->
-            ok;
-        {'DOWN', _, process, {_Publisher, Node}, _} ->
-            _ = Ref ! {Ref, nodedown, Node},
-            watching(Caller, Ref)
+            ok
     end.
 
 %%--------------------------------------------------------------------
@@ -205,8 +157,6 @@ ask_own(_Scope, _Group, _Request, _Asker) ->
     ok.
 
 -spec collect([pid()], [pid()], asker()) -> term().
-collect([], Bad, {_Caller, Ref, Part, _TimeoutMs}) ->
-    Ref ! {Ref, Part, [], Bad};
 collect(Pids, Bad, {Caller, Ref, Part, TimeoutMs}) ->
     Timer = erlang:start_timer(min(TimeoutMs, ?TIMER_MS_MAX), self(), over),
     Waiting = maps:from_list([{Pid, monitor(process, Pid)} || Pid <- Pids]),

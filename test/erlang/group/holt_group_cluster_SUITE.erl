@@ -23,7 +23,6 @@ all() ->
         a_join_that_is_on_its_way_counts,
         the_option_members_leaves_other_nodes_out,
         a_node_outside_the_scope_gets_nothing,
-        a_slow_new_member_is_waited_for,
         a_frozen_node_without_a_member_blocks_no_publisher,
         cut_is_bridged_by_who_reaches_both,
         process_in_many_groups_dies,
@@ -304,21 +303,16 @@ a_join_that_is_on_its_way_counts(Config) ->
     Default = holt_parts:name(holt_default, groups),
     holt_ct:await(A, fun() -> length(holt_cluster:members(Default)) =:= 3 end),
     Round = fun(Replica, Apply) ->
-        [Page, Server] = [collector(B), holder(B)],
-        Ask = fun() -> Apply(A, multi_call, [hall, {do, fun() -> asked end}]) end,
+        Page = collector(B),
         without_replication(A, Replica, fun() ->
             ok = Apply(B, join, [room, Page]),
-            ok = Apply(B, join, [hall, Server]),
             ?assertEqual([], Apply(A, members, [room])),
-            _ = [Apply(A, publish, [room, N]) || N <- [1, 2]],
-            %% On an overloaded machine, B may answer too late.
-            holt_ct:wait_until(fun() -> lists:member(Ask(), [{[{Server, asked}], []}, [asked]]) end)
+            [Apply(A, publish, [room, N]) || N <- [1, 2]]
         end),
         holt_ct:await_equal([1, 2], fun() -> collected(Page) end),
         await_counts([A], Replica, room, 1),
         ok = Apply(B, leave, [room, Page]),
-        ok = Apply(B, leave, [hall, Server]),
-        [await_counts([A], Replica, Group, 0) || Group <- [room, hall]]
+        await_counts([A], Replica, room, 0)
     end,
     InScope = fun(Node, F, Arguments) -> holt_ct:call(Node, holt_group, F, [Scope | Arguments]) end,
     InDefault = fun(Node, F, Arguments) -> holt_ct:call(Node, holt, F, Arguments) end,
@@ -339,8 +333,7 @@ the_option_members_leaves_other_nodes_out(Config) ->
         at(A, fun() ->
             without_replication(A, Scope, fun() ->
                 ok = erpc:call(B, Module, join, [Name, room, Page]),
-                _ = Module:publish(Name, room, early),
-                Module:multi_call(Name, room, early)
+                Module:publish(Name, room, early)
             end),
             holt_ct:await_equal(1, fun() -> holt_group:count(Scope, room) end),
             Module:publish(Name, room, late)
@@ -367,24 +360,6 @@ a_node_outside_the_scope_gets_nothing(Config) ->
         {holt_publisher:of_caller(), C} ! {holt_publish, Scope, room, last}
     end),
     holt_ct:await_equal([last], fun() -> collected(Page) end).
-
-%% A learns of the member only during the call, and the reply takes longer than a node without a
-%% known member has.  On an overloaded machine the join may come too late, so the call is repeated.
-a_slow_new_member_is_waited_for(Config) ->
-    {Scope, [A, B, _]} = start(Config),
-    Replica = holt_ct:call(A, erlang, whereis, [holt_replica:process_name(Scope)]),
-    Server = holder(B),
-    Slowly = fun() ->
-        ok = sys:resume(Replica),
-        timer:sleep(800)
-    end,
-    Call = fun() ->
-        Group = erlang:unique_integer(),
-        ok = sys:suspend(Replica),
-        ok = erpc:call(B, holt_group, join, [Scope, Group, Server]),
-        holt_group:multi_call(Scope, Group, {do, Slowly}, infinity)
-    end,
-    holt_ct:await_equal({[{Server, ok}], []}, fun() -> at(A, Call) end).
 
 %% With A's replica suspended, B stays a member for as long as it is frozen.
 a_frozen_node_without_a_member_blocks_no_publisher(Config) ->
@@ -622,27 +597,9 @@ scope_is_held_by_a_daemon(Config) ->
         ?assertEqual(100, length(gen_server:call({holtd, Daemon}, {lookup, Scope, room}))),
         ?assertEqual({ok, 100}, holt_group:publish(Scope, room, hello)),
         {Replies, []} = holt_group:multi_call(Scope, room, {do, fun() -> fine end}),
-        ?assertEqual([{Pid, fine} || Pid <- lists:sort(Pids)], lists:sort(Replies)),
-        holt_ct:wait_until(fun() -> is_told_of_missing_publisher(Scope, Daemon) end)
+        ?assertEqual([{Pid, fine} || Pid <- lists:sort(Pids)], lists:sort(Replies))
     end),
     ok = holt_test:stop(Cluster).
-
-%% A daemon without a socket never answers a call.  The caller learns that, and need not wait.
-is_told_of_missing_publisher(Scope, Daemon) ->
-    {Caller, Monitor} = spawn_monitor(fun() ->
-        receive
-            go -> {[], []} = holt_group:multi_call(Scope, empty, hello)
-        end
-    end),
-    1 = erlang:trace(Caller, true, ['receive']),
-    Caller ! go,
-    receive
-        {'DOWN', Monitor, process, Caller, Reason} -> ?assertEqual(normal, Reason)
-    end,
-    receive
-        {trace, _, 'receive', {_Ref, nodedown, Daemon}} -> true
-    after 0 -> false
-    end.
 
 %% What comes from other nodes may be anything.
 strangers_are_not_heard(Config) ->

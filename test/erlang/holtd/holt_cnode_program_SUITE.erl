@@ -207,13 +207,6 @@ a_join_that_is_on_its_way_counts(Config) ->
         ?OK = run(C, join, Scope, hall, meta),
         ?assertEqual({ok, 0}, call(A, holt_group, publish, [Scope, hall, news])),
         ?assertEqual({info, news, none}, next(C)),
-        %% On an overloaded machine, the program may reply too late.
-        holt_ct:await_equal({[{Pid, 21}], []}, fun() ->
-            Caller = async(A, holt_group, multi_call, [Scope, hall, read, infinity]),
-            {call, read, _} = next(C),
-            ?OK = run(C, reply, null, null, 21),
-            await(Caller)
-        end),
         [ok = call(Node, sys, resume, [holt_replica:process_name(Scope)]) || Node <- [A, B]]
     end).
 
