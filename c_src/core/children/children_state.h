@@ -197,6 +197,7 @@ struct holt_children {
   struct holt_vacancy nobody; /* Of children that no known actor runs. */
   uint64_t vectors;           /* So many have come. */
   bool caught_up;             /* We have what those who are there had. */
+  bool suspects;              /* A member may have died. */
   bool minority;              /* No majority of the voters is present. */
   uint64_t steady_ms;         /* Nobody has come or gone for a while, then. */
   uint64_t minority_stamp;    /* The clock when a majority was last in doubt. */

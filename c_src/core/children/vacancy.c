@@ -486,6 +486,19 @@ actor_look(struct holt_replica *replica, struct holt_actor *actor)
 }
 
 static bool
+has_suspects(const struct holt_replica *replica)
+{
+  for (const struct holt_actor *actor = replica->rows.actor_list;
+       actor != nullptr; actor = actor->next) {
+    if (holt_is_member(actor) &&
+        holt_presence_of(actor)->sight == HOLT_SIGHT_SUSPECT) {
+      return !holt_mutant(GIVEN_TO_SUSPECT);
+    }
+  }
+  return false;
+}
+
+static bool
 has_quorum(const struct holt_replica *replica, uint32_t quorum)
 {
   struct holt_census census;
@@ -553,10 +566,13 @@ holt__vacancies_look(struct holt_replica *replica, const struct holt_time *now)
     children->retry_ms = holt_earlier(children->retry_ms, children->steady_ms);
   }
   const bool caught_up = has_caught_up(replica);
-  if (caught_up && !children->caught_up) {
+  const bool suspects = has_suspects(replica);
+  if ((caught_up && !children->caught_up) ||
+      (!suspects && children->suspects)) {
     holt__duties_look(replica, HOLT_SAY_NEWS); /* Some may have to move. */
   }
   children->caught_up = caught_up;
+  children->suspects = suspects;
   vacancy_look(replica, &children->nobody, NULL);
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;
        actor = actor->next) {

@@ -4,7 +4,8 @@
  * on: who sees one fail that did not knows that the change did it.
  *
  *     SIM_WORLD=maps   this one only; or children, netsplits, names,
- *                      small, unaware, quorum, joins or silence
+ *                      small, unaware, quorum, joins, silence or questions
+ *     SIM_HASTY=1      a lost link opens no question; `finders` play both ways
  *     SIM_NEW=1        random runs that nobody has seen, to find what is left
  *     SEED=n           one random run, from this seed, of names if not said
  *     FIRST_SEED=n     random runs from this seed on, to share them out
@@ -23,6 +24,7 @@
  * Ends with "N passed, N failed". */
 #define _GNU_SOURCE
 
+#include "map/map_world.h"
 #include "registry/sim.h"
 #include "sim_runs.h"
 
@@ -179,6 +181,21 @@ play_at_random(const struct sim_runs *world, const struct config *config,
   return true;
 }
 
+/* Exits if the run fails. */
+static void
+play_finder(const struct sim_runs *world, uint64_t seed, struct report *report)
+{
+  report->seed = seed;
+  for (unsigned way = 0; way < 2; way++) {
+    if (!world->play(seed, false, report->total, report->failure)) {
+      printf("with SIM_HASTY=%d:\n", map_is_hasty);
+      exit(1);
+    }
+    map_is_hasty = !map_is_hasty;
+  }
+  report->passed++;
+}
+
 static void
 child_main(const struct sim_runs *world, const struct config *config,
            struct report *report)
@@ -190,11 +207,7 @@ child_main(const struct sim_runs *world, const struct config *config,
     }
     for (const uint64_t *seed = world->finders;
          *seed != 0 && report->failed == 0; seed++) {
-      report->seed = *seed;
-      if (!world->play(*seed, false, report->total, report->failure)) {
-        exit(1);
-      }
-      report->passed++;
+      play_finder(world, *seed, report);
     }
     sim_limit_cpu(0);
   }
@@ -271,6 +284,7 @@ main(void)
   if (wanted == NULL && number_of("SEED", 0) != 0) {
     wanted = sim_names.name;
   }
+  map_is_hasty = number_of("SIM_HASTY", 0) != 0;
   setvbuf(stdout, NULL, _IOLBF, 0);
   signal(SIGABRT, on_abort);
   uint64_t passed = 0;

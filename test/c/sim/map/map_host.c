@@ -68,7 +68,7 @@ set_peer(struct map_node *node, unsigned from, uint32_t peer,
 static bool
 is_hasty(const struct map_world *world, unsigned at)
 {
-  return !world->options.dials || (world->options.hasty >> at & 1) != 0;
+  return (world->options.hasty >> at & 1) != 0;
 }
 
 static void

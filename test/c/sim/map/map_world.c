@@ -458,11 +458,14 @@ map_run(struct map_world *world, uint64_t duration_ms)
 /*--------------------------------------------------------------------
  * The whole of it */
 
+bool map_is_hasty;
+
 void
 map_options_init(struct map_options *options)
 {
   *options = (struct map_options){ .nodes = 3,
                                    .keys = 8,
+                                   .hasty = map_is_hasty ? UINT32_MAX : 0,
                                    .delay_max_ms = 3,
                                    .budget_max = 1000 };
   holt_tuning_init(&options->tuning);

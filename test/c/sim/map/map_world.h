@@ -171,8 +171,7 @@ struct map_options {
   uint32_t absent; /* Those of them that are down at first. */
   unsigned keys;
   bool fresh_names; /* A node that starts again has a new name. */
-  bool dials;       /* A lost link opens a question, */
-  uint32_t hasty;   /* except on these nodes. */
+  uint32_t hasty;   /* The nodes on which a lost link opens no question. */
   uint64_t delay_max_ms;
   size_t value_bytes_max;
   size_t budget_max;       /* Of a slice of a message. */
@@ -213,6 +212,9 @@ struct map_world {
 
 /*--------------------------------------------------------------------
  * map_world.c */
+
+/* Whether all nodes are hasty by default. */
+extern bool map_is_hasty;
 
 void map_options_init(struct map_options *options);
 

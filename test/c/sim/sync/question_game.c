@@ -221,7 +221,6 @@ play(uint64_t seed, bool tracing, void *total, char *failure)
   options.children.end_max_ms = STOP_MS;
   options.children.quorum = has_quorum ? HOLT_QUORUM_MAJORITY : 0;
   options.hasty = is_mixed ? (uint32_t)(seed / 12) : 0;
-  options.dials = true;
   struct game game = { .total = total };
   struct map_world *const world = world_of(&game);
   map_world_init(world, seed, &options, tracing);

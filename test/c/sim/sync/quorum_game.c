@@ -230,8 +230,11 @@ replace(struct game *game)
   if (!new_first) {
     add_ready_node(game);
   }
-  /* Two departures that nobody has noticed yet are not one at a time. */
-  map_run(&game->world, NOTICE_MS);
+  /* Two departures are one at a time only if the first is known for one.  These
+   * hosts report no refusal, so after a kill that takes probe_ms. */
+  const bool is_held = !graceful && !map_is_hasty;
+  map_run(&game->world,
+          NOTICE_MS + (is_held ? game->world.options.tuning.probe_ms : 0));
   game->total->replacements++;
 }
 
