@@ -512,6 +512,17 @@ has_quorum(const struct holt_replica *replica, uint32_t quorum)
   return census.present >= quorum;
 }
 
+/* The peer that restores the quorum may reach the members that are absent here.
+ * So their vacancies wait for its vector, however old they are. */
+static void
+levels_begin(struct holt_replica *replica)
+{
+  for (struct holt_actor *actor = replica->rows.actor_list; actor != nullptr;
+       actor = actor->next) {
+    holt_children_actor(actor)->vacancy.level_ms = level_at_ms(replica);
+  }
+}
+
 /* Whoever has too few with him runs nothing.  When there are enough again
  * others may run what was his: he begins when most have said what they know, or
  * nobody else has come for a while. */
@@ -526,6 +537,7 @@ look_at_quorum(struct holt_replica *replica)
     children->returning =
       quorate && holt_map_written(replica) > 0 && !holt_mutant(DEAF_RETURN);
     lines_begin(replica);
+    levels_begin(replica);
     holt__standing_claimed(replica); /* All are asked. */
     holt__duties_look(replica, HOLT_SAY_OURS);
   }
