@@ -500,6 +500,22 @@ enif_is_process_alive(ErlNifEnv *env, ErlNifPid *pid)
   return fake_is_alive(env->library->vm, pid);
 }
 
+/* This VM has no ports. */
+int
+enif_get_local_port([[maybe_unused]] ErlNifEnv *env,
+                    [[maybe_unused]] ERL_NIF_TERM term,
+                    [[maybe_unused]] ErlNifPort *port)
+{
+  return 0;
+}
+
+int
+enif_is_port_alive([[maybe_unused]] ErlNifEnv *env,
+                   [[maybe_unused]] ErlNifPort *port)
+{
+  fake_die("a port is asked about");
+}
+
 int
 enif_send(ErlNifEnv *env, const ErlNifPid *to, ErlNifEnv *message_env,
           ERL_NIF_TERM message)
