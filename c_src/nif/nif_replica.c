@@ -189,7 +189,7 @@ nif_question_ms(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   return enif_make_uint64(env, ms);
 }
 
-/* bind_to_quorum(Name, boolean()) -> ok | {invalid, Reason}. */
+/* bind_to_quorum(Registry, boolean()) -> ok | {invalid, Reason}. */
 ERL_NIF_TERM
 nif_bind_to_quorum(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 {
@@ -202,7 +202,8 @@ nif_bind_to_quorum(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   if (instance == NULL) {
     return nif_invalid(env, nif_atoms.no_instance);
   }
-  holt_replica_bind_to_quorum(instance->replica, is_bound);
+  holt_replica_bind_to_quorum(instance->replica,
+                              is_bound ? HOLT_BOND_NAMES : HOLT_BOND_NONE);
   put_locked(env, instance);
   return nif_atoms.ok;
 }

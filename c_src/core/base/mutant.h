@@ -140,7 +140,8 @@
   XX(134, RANKED_UNAWARE, "names keep their rank when a netsplit is noticed")  \
   XX(135, REVOKED_RUNS, "a revoked start outlives the repeated one")           \
   XX(136, WANTED_REVOKED, "a revocation ends a child that is still wanted")    \
-  XX(137, GIVEN_TO_SUSPECT, "a child moves to a member that is suspect")
+  XX(137, GIVEN_TO_SUSPECT, "a child moves to a member that is suspect")       \
+  XX(138, STOPPED_LATE, "a minority stops as late as the majority takes over")
 
 /* True in the build of that mutant only. */
 #define holt_mutant(name) (HOLT_MUTANT == HOLT_MUTANT_##name)

@@ -421,8 +421,8 @@ hold_for_questions(const struct holt_replica *replica,
                    const struct holt_actor *actor)
 {
   const struct holt_presence *const presence = holt_presence_of(actor);
-  if (replica->is_quorum_bound && holt_is_member(actor) && !presence->paused &&
-      replica->mono_ms < presence->stopped_ms) {
+  if (replica->quorum_bond != HOLT_BOND_NONE && holt_is_member(actor) &&
+      !presence->paused && replica->mono_ms < presence->stopped_ms) {
     line_begin(&holt_children_actor(actor)->vacancy, presence->stopped_ms);
   }
 }
@@ -604,7 +604,8 @@ holt_children_quorum(struct holt_replica *replica, uint32_t quorum)
 {
   holt_children_of(replica)->quorum = quorum;
   replica->needs_quorum = quorum > 1;
-  holt_replica_bind_to_quorum(replica, quorum != 0);
+  holt_replica_bind_to_quorum(replica,
+                              quorum != 0 ? HOLT_BOND_STOPS : HOLT_BOND_NONE);
 }
 
 bool

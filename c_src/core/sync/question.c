@@ -28,16 +28,19 @@ static bool
 may_hold(const struct holt_replica *replica, uint64_t now_ms)
 {
   return !holt_mutant(UNHELD) &&
-         !(replica->is_quorum_bound && has_hasty_member(replica, now_ms));
+         (replica->quorum_bond == HOLT_BOND_NONE ||
+          !has_hasty_member(replica, now_ms));
 }
 
 void
 holt__question_open(struct holt_replica *replica, struct holt_actor *actor)
 {
   const uint64_t probe_ms = replica->tuning.probe_ms;
-  const uint64_t held_ms = replica->mono_ms + probe_ms;
-  holt_presence_of(actor)->held_ms = held_ms;
-  holt_presence_of(actor)->stopped_ms = held_ms;
+  const uint64_t stopped_ms = replica->mono_ms + probe_ms;
+  const bool stops =
+    replica->quorum_bond == HOLT_BOND_STOPS && !holt_mutant(STOPPED_LATE);
+  holt_presence_of(actor)->held_ms = stopped_ms - (stops ? probe_ms / 2 : 0);
+  holt_presence_of(actor)->stopped_ms = stopped_ms;
   if (!may_hold(replica, replica->mono_ms) || holt_mutant(LOST_APART)) {
     return;
   }
@@ -46,7 +49,7 @@ holt__question_open(struct holt_replica *replica, struct holt_actor *actor)
     struct holt_presence *const presence = holt_presence_of(other);
     if (presence->sight == HOLT_SIGHT_SUSPECT) {
       presence->decide_ms =
-        holt_earlier(held_ms, presence->suspected_ms + 2 * probe_ms);
+        holt_earlier(stopped_ms, presence->suspected_ms + 2 * probe_ms);
     }
   }
 }
@@ -61,6 +64,10 @@ holt__question_renew(const struct holt_replica *replica,
   if ((presence->stopped_ms != 0 || actor->relayed) &&
       !holt_mutant(LATER_LOSS)) {
     presence->stopped_ms = now_ms + replica->tuning.probe_ms;
+    if (replica->quorum_bond == HOLT_BOND_NAMES) {
+      presence->held_ms = presence->stopped_ms;
+      presence->decide_ms = presence->stopped_ms;
+    }
   }
 }
 
@@ -101,9 +108,9 @@ holt_replica_peer_hasty(struct holt_replica *replica, uint32_t id)
 }
 
 void
-holt_replica_bind_to_quorum(struct holt_replica *replica, bool is_bound)
+holt_replica_bind_to_quorum(struct holt_replica *replica, enum holt_bond bond)
 {
-  replica->is_quorum_bound = is_bound;
+  replica->quorum_bond = bond;
 }
 
 static bool
@@ -117,7 +124,7 @@ void
 holt_replica_node_refused(struct holt_replica *replica, const uint8_t *node,
                           size_t node_size)
 {
-  if (replica->is_quorum_bound && !holt_mutant(REFUSAL_COUNTS)) {
+  if (replica->quorum_bond != HOLT_BOND_NONE && !holt_mutant(REFUSAL_COUNTS)) {
     return;
   }
   for (struct holt_actor *actor = replica->rows.actor_list; actor != NULL;

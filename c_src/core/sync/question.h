@@ -19,12 +19,16 @@
  *
  * With a quorum, a minority stops its children only when its holds have ended.
  * So such a replica ignores refusals, since the dials of the other side may
- * hang.  It also takes nothing over until probe_ms after the latest sign that a
+ * hang.  It holds for half of probe_ms, which leaves the other half for the
+ * stops.  It takes nothing over until probe_ms after the latest sign that a
  * connection between the two sides has closed:
  *
- *     minority    loses A       loses C        stops
- *                    |-------------|-----probe_ms---|
- *     A           loses it      C asks about it     takes over
+ *     minority    loses A       loses C       stops
+ *                    |-------------|------------|------------|
+ *     A           loses it      C asks about it          takes over
+ *
+ * An entity has no record, and starts again as soon as its name is hidden.  So
+ * the registry of such a supervisor holds a member until that same time.
  *
  * A *hasty* member takes over without any of these waits.  Beside one, a
  * replica with a quorum holds no member, so that it stops in time. */

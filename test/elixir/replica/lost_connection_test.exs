@@ -103,6 +103,71 @@ defmodule Holt.LostConnectionTest do
     end
   end
 
+  test "a child that waits in a call does not outstay its node's quorum" do
+    options = %{name: Lab.Dynamic, ids: :generated, distribution: :uniform_quorum}
+    registry = :holt_registry.child_spec(%{name: Lab.Names})
+    %{nodes: nodes} = Lab.cluster(3, children: [registry, :holt_supervisor.child_spec(options)])
+    [cut | others] = Lab.ready(nodes, [Lab.Names, Lab.Dynamic])
+    started = for n <- 1..30, do: {n, elem(Test.call(cut, Deploy, :start, [{:via, n}]), 1)}
+    {[{_, caller} | _], [{callee, _} | _]} = Enum.split_with(started, &on_node?(elem(&1, 1), cut))
+
+    book = Lab.book(cut)
+    call = [book, Holt, :call, [Deploy.via(callee), :ops, 600_000]]
+    request = {GenServer, :call, [caller, {:apply, Lab, :note, call}, :infinity]}
+    Test.call(cut, Connections, :at_nodedown, [hd(others), [request], Lab.book(cut)])
+    Test.call(cut, :sys, :replace_state, [caller, &Connections.trap_exits/1])
+    :ok = Test.partition([cut], others)
+
+    Lab.await(fn -> Lab.alive([cut]) == [] and length(Lab.alive(others)) == 30 end)
+    assert [{:result, _Failure}] = Lab.notes(book)
+  end
+
+  test "a gate waits for a node that is in question, and stays closed there after a reset" do
+    [a, b] = start(2, [], [])
+    [stopping, reopened, later] = for _ <- 1..3, do: Test.call(b, Connections, :idle, [])
+    book = Lab.book(b)
+    for pid <- [stopping, reopened], do: Test.call(b, Connections, :close_gate, [pid, book])
+    Lab.await(fn -> length(Lab.notes(book)) == 2 end)
+
+    :ok = Test.call(a, :sys, :suspend, [:holt_gate])
+    Test.call(a, Connections, :reset, [b])
+    Lab.await(fn -> not Test.call(b, :holt_gate, :has_gate, [a]) end)
+    Test.call(b, Process, :exit, [stopping, :kill])
+    :ok = Test.call(b, :holt_gate, :open, [reopened])
+    assert Test.call(b, Connections, :close_gate, [later, book]) == [a]
+
+    :ok = Test.call(a, :sys, :resume, [:holt_gate])
+    closed? = &Test.call(a, :holt_gate, :is_closed, [&1])
+    Lab.await(fn -> length(Lab.notes(book)) == 3 and closed?.(later) and not closed?.(reopened) end)
+    assert closed?.(stopping)
+    :ok = Test.call(b, :holt_gate, :open, [later])
+  end
+
+  test "a start that a reset interrupts returns its own child" do
+    supervisor = :holt_supervisor.child_spec(Map.put(@patient, :name, Lab.Unique))
+    %{nodes: nodes} = Lab.cluster(2, children: [supervisor])
+    [a, b] = Lab.ready(nodes, [Lab.Unique])
+    owner = &Test.call(a, :holt_nif, :child_line, [Lab.Unique, &1, 1])
+    id = Enum.find(1..100, &(owner.(&1) == [{Lab.Unique, b}]))
+    [starts, book] = [Lab.book(b), Lab.book(a)]
+    spec = %{id: id, start: {Lab.Worker, :start_link, [[in_init: {Connections, :hold, [starts]}]]}}
+    start = [book, Holt.Supervisor, :start_child, [Lab.Unique, spec]]
+    Test.call(a, :erlang, :spawn, [Lab, :note, start])
+    Lab.await(fn -> Lab.notes(starts) != [] end)
+
+    [pid] = Lab.notes(starts)
+    {:parent, keeper} = Test.call(b, Process, :info, [pid, :parent])
+    Test.call(a, Connections, :reset, [b])
+    Lab.await(fn -> Test.call(b, Process, :info, [keeper, :messages]) != {:messages, []} end)
+    replica = :holt_remote.process_name(Lab.Unique)
+    :ok = Test.call(b, :sys, :suspend, [replica])
+    Test.call(b, :erlang, :send, [pid, :go])
+    Lab.await(fn -> Test.call(b, Holt.Supervisor, :count_children, [Lab.Unique]).active == 1 end)
+    :ok = Test.call(b, :sys, :resume, [replica])
+    Lab.await(fn -> Lab.notes(book) != [] end)
+    assert Lab.notes(book) == [{:result, {:ok, pid}}]
+  end
+
   defp start(count, more, options) do
     local = Map.merge(@patient, %{distribution: :local, redistribution: :passive})
 

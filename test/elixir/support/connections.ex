@@ -54,6 +54,21 @@ defmodule Lab.Connections do
     drop(node)
   end
 
+  @doc "Closes a process's gate, with a book for a keeper. Returns the nodes that it waits for."
+  def close_gate(pid, book) do
+    move = %{moving: :none, below: [], linked: []}
+    GenServer.cast(:holt_gate, {:close, pid, move, book, make_ref()})
+    :ok = :holt_gate.await_notices()
+    :ok = :holt_gate.await_notices()
+    gates = for %{^pid => gate} <- Tuple.to_list(:sys.get_state(:holt_gate)), do: gate
+    Enum.flat_map(gates, &Map.keys(elem(&1, 5)))
+  end
+
+  @doc "For `in_init`: sends a book the process, and waits for `:go`."
+  def hold(book), do: send(book, self()) && receive(do: (:go -> :ok))
+
+  def trap_exits(state), do: tap(state, fn _ -> Process.flag(:trap_exit, true) end)
+
   @doc "Starts a process that never reads its messages."
   def idle, do: spawn(Process, :sleep, [:infinity])
 end

@@ -6,9 +6,10 @@
  *   - resets start no child, however many connections they close;
  *   - without a quorum, a refusal fails a killed node over before probe_ms;
  *   - any other failover waits for probe_ms, and then comes;
- *   - with a quorum, a child runs on both sides only for as long as it takes to
- *     notice a loss and to stop.  That holds if the connections close one by
- *     one, if only one side is refused, and beside hasty members. */
+ *   - with a quorum, no child of a lone node runs on both sides.  That holds if
+ *     connections close one by one, and if only one side is refused.  Beside
+ *     hasty members, or in a larger minority whose members vouch for the others,
+ *     it does so for as long as it takes to notice a loss and to stop. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -127,7 +128,9 @@ play_resets(struct game *game)
       (void)map_cut(world, left, (left + 1 + below(game, nodes - 1)) % nodes);
       run(game, STEP_MS * below(game, 3));
     }
-    run(game, NOTICE_MS + below(game, 100));
+    /* With a quorum, a connection has half the time to come back. */
+    const bool has_quorum = world->options.children.quorum != 0;
+    run(game, NOTICE_MS + below(game, has_quorum ? 10 : 100));
     map_heal_all(world);
     run(game, 8 * DELAY_MS + below(game, 1000));
     game->total->resets++;
@@ -180,7 +183,7 @@ play_split(struct game *game)
   run(game, 2 * world->options.tuning.probe_ms);
   for (unsigned id = 0; id < CHILDREN; id++) {
     const uint64_t ms = game->overlap_ms[id];
-    if (ms > OVERLAP_MS) {
+    if (ms > (world->options.hasty != 0 || minority > 1 ? OVERLAP_MS : 0)) {
       map_fail(world, "child %u runs on both sides for %" PRIu64 " ms", id, ms);
     }
     if (ms > game->total->overlap_ms_max) {

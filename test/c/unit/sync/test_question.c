@@ -91,7 +91,7 @@ quorum_ignores_a_refusal(void)
 {
   struct cut f;
   cut_init(&f, 3);
-  holt_replica_bind_to_quorum(f.pair.replica[0], true);
+  holt_replica_bind_to_quorum(f.pair.replica[0], HOLT_BOND_NAMES);
   isolate_c(&f);
   refuse_a(&f);
   CU_ASSERT(cut_found(&f, 0));
@@ -106,7 +106,7 @@ hasty_member_ends_all_holds_of_a_quorum(void)
 {
   struct cut f;
   cut_init(&f, 3);
-  holt_replica_bind_to_quorum(f.pair.replica[2], true);
+  holt_replica_bind_to_quorum(f.pair.replica[2], HOLT_BOND_STOPS);
   holt_replica_peer_hasty(f.pair.replica[1], f.pair.peer[1][0]);
   holt_replica_peer_hasty(f.pair.replica[2], f.pair.peer[2][0]);
   isolate_c(&f);
