@@ -139,6 +139,8 @@ extend(Casts, Loan) ->
 -spec add(#cast{}, loan()) -> loan().
 add(#cast{sender = Sender}, #loan{stopped = Stopped} = Loan) when is_map_key(Sender, Stopped) ->
     Loan;
+add(#cast{message = {?START, _Start, Message}} = Cast, Loan) ->
+    add(Cast#cast{message = Message}, Loan);
 add(#cast{message = Message, sender = Sender, number = Number}, Loan) ->
     case pass(Loan#loan.borrower, Message) of
         true -> Loan#loan{numbers = (Loan#loan.numbers)#{Number => []}};

@@ -71,11 +71,12 @@ pass_on(Queues, [], _Sender) ->
     drop(Queues, node_stops);
 pass_on(Queues, [Node | Others] = Nodes, Sender) ->
     {Chunk, Rest} = chunk(Queues, ?CHUNK_BYTES, []),
-    try holt_remote:server_call({holt_outbox, Node}, {inherit, Chunk, Sender}, ?CHUNK_MS) of
+    Readable = holt_inherited_starts:for_node(Node, Chunk),
+    try holt_remote:server_call({holt_outbox, Node}, {inherit, Readable, Sender}, ?CHUNK_MS) of
         ok -> pass_on(Rest, Nodes, Sender)
     catch
         exit:{Reason, _CallWithCasts} ->
-            ok = drop(Chunk, {outcome_unknown, Reason}),
+            ok = drop(Readable, {outcome_unknown, Reason}),
             pass_on(Rest, Others, Sender)
     end.
 

@@ -1,38 +1,54 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
-%% @doc Lets one caller at a time start the child of a name or an id.
+%% @doc Excludes the starts of members that run release 0.11.0, which take no turns
+%% ({@link holt_start_turns}) but a lock of `global'.
 %%
-%% Two starts exclude each other by themselves only on the same member.  Callers choose different
-%% members if their specifications differ, if the placement is local or random, or if a member has
-%% just joined, booted or begun to stop.  One of the two children would then be stopped, after its
-%% caller has got its pid.
-%%
-%% The lock is one of `global', so nodes of every release can hold it.  It is set on the first two
-%% members in an order that depends only on the key.  Callers that disagree about one member then
-%% still have a node in common.  A node that does not answer in time is passed over.
+%% The lock is set on the first two members in an order that depends only on the key.  A node that
+%% does not answer in time is passed over.  Its next holder reads only its own replicas, so it is
+%% kept until all members see the child.
 -module(holt_start_lock).
 
--export([try_with/3, members/1]).
+-export([try_with/3]).
 
 -define(NODES, 2).
 
-%% @doc Calls `Do' with the lock, unless another process has it.  An exit releases it too.
--spec try_with(Supervisor :: atom(), Key :: term(), Do :: fun(() -> Result)) -> Result | busy.
-try_with(Sup, Key, Do) ->
-    Ranked = lists:sort([{erlang:phash2({Key, Node}), Node} || {_, Node} <- members(Sup)]),
-    with_locks(lists:sublist(lists:uniq([Node || {_, Node} <- Ranked]), ?NODES), Key, Do).
+%% @doc Calls `Start', with the lock if a member needs it.  An exit releases the lock too.
+-spec try_with(Supervisor :: atom(), holt_start_turns:key(), Start :: fun(() -> Outcome)) ->
+    Outcome | busy
+when
+    Outcome :: holt_turns:outcome().
+try_with(Sup, Key, Start) ->
+    Peers = peers(Sup),
+    case lists:all(fun holt_release:is_current/1, Peers) of
+        true ->
+            Start();
+        false ->
+            Ranked = lists:usort([{erlang:phash2({Key, Node}), Node} || Node <- [node() | Peers]]),
+            Nodes = [Node || {_, Node} <- lists:sublist(Ranked, ?NODES)],
+            with_locks(Nodes, Key, fun() -> await_replication(Start()) end)
+    end.
 
-%% @doc Returns the members that can be expected to answer, this one among them.
--spec members(Supervisor :: atom()) -> [holt_nif:member(), ...].
-members(Sup) ->
-    Peers = [
-        Member
+%% Returns the other members that can be expected to answer.
+-spec peers(Supervisor :: atom()) -> [node()].
+peers(Sup) ->
+    Connected = nodes(),
+    [
+        Node
      || [_ | _] = Members <- [holt_nif:members(Sup)],
-        {_, Node} = Member <- Members,
-        lists:member(Node, nodes()),
+        {_, Node} <- Members,
+        lists:member(Node, Connected),
         holt_heartbeat:state(Node) =:= alive
+    ].
+
+-spec await_replication(Outcome) -> Outcome when Outcome :: holt_turns:outcome().
+await_replication(Outcome) ->
+    Ms = holt_heartbeat:late_ms(),
+    Calls = [
+        {Node, holt_replica, barrier, [Instance, Ms]}
+     || {present, Sources} <- [Outcome], {Instance, Node} <- Sources
     ],
-    [{Sup, node()} | Peers].
+    _ = holt_remote:multicall(Calls, Ms),
+    Outcome.
 
 %% `global' has no timeout, and releases the lock of a process that exits.  So each node's lock is
 %% held by a process of its own.

@@ -22,7 +22,9 @@ announce(Target) ->
 
 %% A singleton has a queue of its own, and an entity is started by its caller.
 -spec children(holt_target:target()) -> [{Supervisor :: atom(), Id :: term()}].
-children({holt_target_process, Address}) ->
+children({Kind, Address}) when
+    Kind =:= holt_target_process; Kind =:= holt_target_start; Kind =:= holt_find
+->
     [{element(2, Address), Id} || Id <- holt_lookup:owners(Address)];
 children(_Other) ->
     [].

@@ -76,6 +76,8 @@
 %% For a target that acknowledges casts: returns whether it belongs to a test's sandbox.
 -callback is_of_test(Address :: term()) -> boolean().
 
+%% For a kind that is sent nothing, or whose casts wait in the queues of another.
+-optional_callbacks([message/5, judge/4, cast_request/2, is_moving/1, dropped/3]).
 -optional_callbacks([
     is_outage/2, behind/3, dropped_in_stop/2, successors/1, has_peers/1, is_of_test/1
 ]).

@@ -2,6 +2,8 @@
 
 %% `{?REPEAT, Ticket, Messages}' stands for casts whose delivery was interrupted.
 -define(REPEAT, '$holt_repeat').
+%% `{?START, Start, Message}' is a message whose child is to be started (holt_target_start).
+-define(START, '$holt_start').
 
 -record(cast, {
     message :: term(),

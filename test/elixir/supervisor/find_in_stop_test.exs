@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.FindInStopTest do
-  @moduledoc "`find_or_start` between children that are stopping."
+  @moduledoc "`find_or_start`, and requests with a start, between children that are stopping."
   use ExUnit.Case
   alias Holt.Test
   alias Lab.Finding
@@ -26,6 +26,42 @@ defmodule Holt.FindInStopTest do
 
     ops = fn -> Test.call(b, Holt, :call, [Finding.via({:name, 2}), :ops, 60_000]) end
     Lab.await(fn -> ops.() == %{hi: 1} end)
+  end
+
+  test "stopping children cast to each other with a start, which starts no second child" do
+    [a, b] = start()
+    book = Lab.book(a)
+    keys = [{:name, 1}, {:name, 2}]
+    pids = for key <- keys, do: child(a, key, book)
+    stop = stop(a, Lab.Dynamic)
+    for pid <- pids, do: held(book, pid)
+    for {pid, key} <- Enum.zip(pids, Enum.reverse(keys)), do: :ok = run(pid, book, cast(key))
+    finish(pids, [stop])
+
+    for key <- keys do
+      Lab.await(fn -> Test.call(b, Holt, :call, [Finding.via(key), :ops, 60_000]) == %{hi: 1} end)
+    end
+
+    assert Test.call(b, :holt_supervisor, :count_children, [Lab.Dynamic]).specs == 2
+  end
+
+  test "no request with a start holds up a child on the last members" do
+    [a, b] = start()
+    book = Lab.book(a)
+    [first, second] = [child(a, {:name, 1}, book), child(b, {:name, 2}, book)]
+    await_name(a, {:name, 2})
+    stops = for node <- [a, b], do: stop(node, Lab.Dynamic)
+    for pid <- [first, second], do: held(book, pid)
+
+    call = fn key ->
+      options = [start: {Lab.Dynamic, Finding.spec(key)}, timeout: @find_ms]
+      run(first, book, {Lab, :attempt, [Holt, :call, [Finding.via(key), :ops, options]]})
+    end
+
+    assert call.({:name, 2}) == {:exit, :noproc}
+    assert call.({:name, 3}) == {:exit, {:start_failed, :no_alive_nodes}}
+    for key <- [{:name, 2}, {:name, 3}], do: :ok = run(first, book, cast(key))
+    finish([first, second], stops)
   end
 
   test "children find each other on the last members, also once their names are gone" do
@@ -117,6 +153,10 @@ defmodule Holt.FindInStopTest do
   end
 
   defp find(key), do: {Finding, :find, [key, [], @find_ms]}
+
+  defp cast(key),
+    do: {Holt, :cast, [Finding.via(key), {:add, :hi}, [start: {Lab.Dynamic, Finding.spec(key)}]]}
+
   defp stop(node, sup), do: Task.async(fn -> Test.call(node, :holt_supervisor, :stop, [sup]) end)
   defp tell(pid, message), do: Test.call(node(pid), :erlang, :send, [pid, message])
   defp held(book, pid), do: Lab.await(fn -> {:held, pid} in Lab.notes(book) end)

@@ -22,7 +22,7 @@ defmodule Lab.LongMailbox do
     Process.flag(:message_queue_data, :off_heap)
     for _ <- 1..@messages, do: send(self(), :waiting)
 
-    for area <- [:supervisor, :names, :registry, :group, :map, :entity, :singleton, :cluster],
+    for area <- ~w(supervisor start names registry group map entity singleton cluster)a,
         do: run(area, peer)
 
     {:messages, messages} = Process.info(self(), :messages)
@@ -77,6 +77,26 @@ defmodule Lab.LongMailbox do
       :ok = check(Supervisor.terminate_child(sup, id))
       {:error, :not_found} = check(Supervisor.terminate_child(sup, id))
       :ok = check(Supervisor.wait_for_quorum(sup, 60_000))
+    end
+  end
+
+  defp run(:start, _peer) do
+    for id <- 101..108 do
+      via = {:via, Registry, {Lab.Names, id}}
+      spec = worker(id, name: via)
+
+      for find <- [[via, spec, 60_000], [spec, 60_000]] do
+        for _new_and_running <- 1..2,
+            do: {:ok, _} = check(apply(Supervisor, :find_or_start, [Lab.Unique | find]))
+
+        :ok = Supervisor.terminate_child(Lab.Unique, id)
+      end
+
+      for function <- [:cast, :call] do
+        check(apply(Holt, function, [via, {:add, 1}, [start: {Lab.Unique, spec}]]))
+        %{1 => 1} = check(Holt.call(via, :ops, start: {Lab.Unique, spec}, timeout: 60_000))
+        :ok = Supervisor.terminate_child(Lab.Unique, id)
+      end
     end
   end
 
