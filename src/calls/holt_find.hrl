@@ -12,5 +12,7 @@
     %% The caller, and the local processes whose stop may wait for it.  The list is empty for a
     %% caller that has no use for a stopping process.
     own = [] :: [pid()],
-    has_tried = false :: boolean()
+    has_tried = false :: boolean(),
+    %% The last process in its first `init' for which the caller has waited in a queue.
+    queued_behind = none :: pid() | none
 }).

@@ -20,9 +20,15 @@
 -type via() :: {via, module(), term()}.
 -type target() :: {id, Id :: term()} | {name, Registry :: atom(), Key :: term(), via()}.
 -type holder() :: pid() | undefined | {invalid, Cause :: term()}.
-%% `wait': one of these topics, or the target itself, will change.
+%% `wait': one of these topics, or the target itself, will change.  `first_start': the same for a
+%% holder that is in its `init', and whose child has no record.
 -type standing() ::
-    {ok, pid()} | {error, term()} | {invalid, Cause :: term()} | {wait, [holt_wait:topic()]} | absent.
+    {ok, pid()}
+    | {error, term()}
+    | {invalid, Cause :: term()}
+    | {wait, [holt_wait:topic()]}
+    | {first_start, pid(), [holt_wait:topic()]}
+    | absent.
 
 -record(glance, {
     holder :: holder(),
@@ -64,7 +70,8 @@ is_hit(_Sup, _RemoteOrNoProcess) ->
 -spec glance(#find{}) -> glance().
 glance(#find{sup = Sup, target = Target} = Find) ->
     Holder = holder(Sup, Target),
-    Records = [R || Id <- candidates(Find), {_, _, _, _, _, _, _} = R <- [holt_nif:child_get(Sup, Id)]],
+    Read = [holt_nif:child_get(Sup, Id) || Id <- candidates(Find)],
+    Records = [Record || {_, _, _, _, _, _, _} = Record <- Read],
     #glance{
         holder = Holder,
         records = Records,
@@ -87,7 +94,7 @@ look(#glance{holder = Pid}, Ms, Find) when is_pid(Pid) ->
     end;
 look(#glance{holder = Holder, records = Records}, Ms, #find{sup = Sup} = Find) ->
     IsNew = Holder =:= undefined andalso Records =:= [] andalso Find#find.own_start =:= none,
-    case IsNew andalso holt_orders:readiness(Sup) =:= ready of
+    case IsNew andalso holt_nif:is_open(Sup) andalso holt_orders:readiness(Sup) =:= ready of
         true ->
             absent;
         false ->
@@ -145,8 +152,11 @@ describe(Pid, Ms) ->
 
 %% Two children that find each other in `init' must not wait for each other.
 -spec judge(holt_remote:answer(), pid(), #find{}) -> standing().
-judge({ok, #{role := starting, supervisor := Sup, id := Id}}, _Pid, #find{own_start = none}) ->
-    {wait, [holt_reservations:topic(Sup, Id)]};
+judge({ok, #{role := starting, supervisor := Sup, id := Id}}, Pid, #find{own_start = none}) ->
+    case holt_nif:child_get(Sup, Id) of
+        none -> {first_start, Pid, [holt_reservations:topic(Sup, Id)]};
+        _Record -> {wait, [holt_reservations:topic(Sup, Id)]}
+    end;
 judge({ok, #{role := starting}}, Pid, _InAnotherStart) ->
     {ok, Pid};
 judge({ok, #{role := _ChildOrDescendant}}, Pid, _Find) ->

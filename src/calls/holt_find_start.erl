@@ -91,10 +91,12 @@ start(Find) ->
             with_outcome(refused(Refused, Asked, Find), none)
     end.
 
-%% A member that this node could not reach may well answer another.
+%% Another node may well find a member that runs, and reach it.
 -spec with_outcome(Result, Otherwise :: holt_turns:outcome()) -> {Result, holt_turns:outcome()} when
     Result :: result() | overtaken.
 with_outcome({error, {Lost, _Node}} = Result, _) when Lost =:= no_instance; Lost =:= unreachable ->
+    {Result, none};
+with_outcome({error, no_instance} = Result, _Otherwise) ->
     {Result, none};
 with_outcome({error, _} = Result, _Otherwise) ->
     {Result, {failed, Result}};

@@ -69,14 +69,27 @@ wrong(Cause) ->
 send(Via, Message, Option) ->
     case route(Via, Option) of
         {ok, Queue, Start} ->
-            Request = holt_target_process:cast_request([Message], direct),
             Holder = running(Start),
-            case is_pid(Holder) andalso holt_call:try_once(Queue, Request, self()) of
-                sent -> ok;
-                _NotNow -> enqueue(check(Holder, Start), Queue, {?START, Start, Message})
+            case is_pid(Holder) andalso try_send(Holder, Queue, Message) of
+                true -> ok;
+                false -> enqueue(check(Holder, Start), Queue, {?START, Start, Message})
             end;
         Invalid ->
             Invalid
+    end.
+
+%% The first way saves a second lookup, which for a remote process costs a third of the whole cast.
+-spec try_send(Holder :: pid(), holt_target:target(), Message :: term()) -> IsSent :: boolean().
+try_send(Pid, Queue, Message) ->
+    case is_next(Pid, Queue) of
+        true ->
+            Messages = {messages, [Message]},
+            Outcome = holt_gate:enter(Pid) andalso holt_exchange:send(Pid, Messages, self(), 0),
+            ok = holt_gate:leave(),
+            Outcome =:= {ok, 1};
+        false ->
+            Request = holt_target_process:cast_request([Message], direct),
+            holt_call:try_once(Queue, Request, self()) =:= sent
     end.
 
 -spec enqueue(ok | invalid(), holt_target:target(), Message :: term()) -> ok | invalid().
@@ -113,7 +126,7 @@ call(Holder, Queue, Request, Start, Ms) ->
             Result
     end.
 
-%% Returns whether a call may go to the holder without waiting for any casts.
+%% Returns whether a request may go to the holder without waiting for any casts.
 -spec is_next(Holder :: term(), holt_target:target()) -> boolean().
 is_next(Pid, Queue) when is_pid(Pid), Pid =/= self() ->
     holt_backlog:standing(Queue, self()) =:= clear andalso holt_starting:is_known(Pid);

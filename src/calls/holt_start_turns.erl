@@ -106,7 +106,7 @@ handle_info({'DOWN', Id, process, _, Reason}, #data{callers = Callers} = Data) -
 handle_info({caught_up, _Purpose, _IsComplete} = Event, Data) ->
     noreply(event(Event, Data));
 handle_info({timer, Timer}, #data{timers = Timers} = Data) ->
-    noreply(fire(Timer, Data#data{timers = maps:remove(Timer, Timers)}));
+    noreply(fire(Timer, under_own_name(Data#data{timers = maps:remove(Timer, Timers)})));
 handle_info(_Message, Data) ->
     {noreply, Data}.
 
@@ -117,7 +117,8 @@ terminate(_Reason, _Data) ->
 
 -spec announce_loss() -> ok.
 announce_loss() ->
-    _ = [holt_send:offer({?MODULE, Node}, {?MODULE, node(), lost}) || Node <- nodes()],
+    Notice = {?MODULE, node(), lost},
+    _ = [holt_send:post({?MODULE, Node}, Notice, [noconnect]) || Node <- nodes()],
     ok.
 
 -spec outcome(ExitReason :: term()) -> holt_turns:outcome().

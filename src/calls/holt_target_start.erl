@@ -39,8 +39,13 @@
 }).
 
 %% `plain': only the process's gate, casts or `init' as a successor are in the way.
+%% `unprepared': the specification is invalid, or could not be read before the supervisor ran.
 -type resolved() ::
-    pid() | {plain, term()} | {find, Plain :: term(), holt_find_look:glance()} | unprepared | elsewhere.
+    pid()
+    | {plain, term()}
+    | {find, Plain :: term(), holt_find_look:glance()}
+    | unprepared
+    | elsewhere.
 
 %% @doc Delivers a call of the calling process.  `Dead' has already answered it with `noproc'.
 -spec call(Queue :: holt_target:target(), term(), start(), Dead :: pid() | none, Ms) ->
@@ -222,10 +227,11 @@ found({error, Reason}, _Address, #request{start = Start, count = Count} = Reques
 log_dropped({Sup, {name, _Registry, Key, _Via}, _Spec}, Count, Reason) ->
     case holt_log:may_say(Sup, messages, Reason) of
         true ->
+            Name = holt_error:show(Key, 10),
             ?LOG_WARNING(
                 "holt: ~ts: the child for the name ~ts has failed to start, so ~b messages to it "
                 "are dropped: ~ts",
-                [holt_log:instance(Sup), holt_error:show(Key, 10), Count, holt_error:show(Reason, 20)],
+                [holt_log:instance(Sup), Name, Count, holt_error:show(Reason, 20)],
                 holt_log:meta()
             );
         false ->

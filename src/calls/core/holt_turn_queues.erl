@@ -26,14 +26,15 @@
 
 -record(queue, {
     head :: entry(),
-    %% The number of the head's turn.
-    turn = 0 :: non_neg_integer(),
-    %% Each waiter, with the turn during which it came.
-    waiters = #{} :: #{ticket() => {entry(), Turn :: non_neg_integer()}},
-    %% It may still list waiters that have left.
-    order = queue:new() :: queue:queue(ticket())
+    %% The waiters by their places, and the place of each.
+    waiters = gb_trees:empty() :: gb_trees:tree(place(), entry()),
+    places = #{} :: #{ticket() => place()},
+    next = 0 :: place(),
+    %% The first place that was taken after the head had got its turn.
+    first_late = 0 :: place()
 }).
 
+-type place() :: non_neg_integer().
 -opaque queues() :: #{key() => #queue{}}.
 
 -spec new() -> queues().
@@ -43,19 +44,31 @@ new() ->
 -spec enter(key(), entry(), MayWait :: boolean(), queues()) -> {[answer()], queues()}.
 enter(Key, {Ticket, _, _} = Entry, MayWait, Queues) ->
     case Queues of
-        #{Key := #queue{head = Head, waiters = Waiters}} when
-            Head =:= Entry; is_map_key(Ticket, Waiters)
+        #{Key := #queue{head = Head, places = Places}} when
+            Head =:= Entry; is_map_key(Ticket, Places)
         ->
             {[], Queues};
-        #{Key := #queue{turn = Turn, waiters = Waiters, order = Order} = Queue} when MayWait ->
-            Longer = Queue#queue{
-                waiters = Waiters#{Ticket => {Entry, Turn}}, order = queue:in(Ticket, Order)
-            },
-            {[], Queues#{Key := Longer}};
+        #{Key := Queue} when MayWait ->
+            {[], Queues#{Key := add(Entry, Queue)}};
         #{Key := _} ->
             {[{Key, Entry, busy}], Queues};
         #{} ->
             {[{Key, Entry, turn}], Queues#{Key => #queue{head = Entry}}}
+    end.
+
+-spec add(entry(), #queue{}) -> #queue{}.
+add({Ticket, _, _} = Entry, #queue{waiters = Waiters, places = Places, next = Place} = Queue) ->
+    Queue#queue{
+        waiters = gb_trees:insert(Place, Entry, Waiters),
+        places = Places#{Ticket => Place},
+        next = Place + 1
+    }.
+
+-spec remove(ticket(), #queue{}) -> #queue{}.
+remove(Ticket, #queue{waiters = Waiters, places = Places} = Queue) ->
+    case maps:take(Ticket, Places) of
+        {Place, Others} -> Queue#queue{waiters = gb_trees:delete(Place, Waiters), places = Others};
+        error -> Queue
     end.
 
 -spec leave(key(), ticket(), outcome(), queues()) -> {[answer()], queues()}.
@@ -63,57 +76,50 @@ leave(Key, Ticket, Outcome, Queues) ->
     case Queues of
         #{Key := #queue{head = {Ticket, _, _}} = Queue} ->
             Answered = answered_by(Outcome, Queue),
-            Waiters = maps:without([Of || {Of, _, _} <- Answered], Queue#queue.waiters),
-            {Granted, Next} = pass_on(Key, Queue#queue{waiters = Waiters}, Queues),
+            Shorter = lists:foldl(fun remove/2, Queue, [Of || {Of, _, _} <- Answered]),
+            {Granted, Next} = pass_on(Key, Shorter, Queues),
             {[{Key, Entry, Outcome} || Entry <- Answered] ++ Granted, Next};
-        #{Key := #queue{waiters = Waiters} = Queue} ->
-            {[], Queues#{Key := Queue#queue{waiters = maps:remove(Ticket, Waiters)}}};
+        #{Key := Queue} ->
+            {[], Queues#{Key := remove(Ticket, Queue)}};
         #{} ->
             {[], Queues}
     end.
 
 -spec answered_by(outcome(), #queue{}) -> [entry()].
 answered_by({present, _}, #queue{waiters = Waiters}) ->
-    [Entry || {Entry, _Came} <- maps:values(Waiters)];
-answered_by({failed, _}, #queue{head = {_, _, Kind}, turn = Turn, waiters = Waiters}) ->
-    [Entry || {{_, _, Of} = Entry, Came} <- maps:values(Waiters), Of =:= Kind, Came < Turn];
+    gb_trees:values(Waiters);
+answered_by({failed, _}, #queue{head = {_, _, Kind}, waiters = Waiters, first_late = Late}) ->
+    [Entry || {Place, {_, _, Of} = Entry} <- gb_trees:to_list(Waiters), Of =:= Kind, Place < Late];
 answered_by(none, _Queue) ->
     [].
 
 -spec pass_on(key(), #queue{}, queues()) -> {[answer()], queues()}.
-pass_on(Key, #queue{waiters = Waiters}, Queues) when map_size(Waiters) =:= 0 ->
+pass_on(Key, #queue{places = Places}, Queues) when map_size(Places) =:= 0 ->
     {[], maps:remove(Key, Queues)};
-pass_on(Key, #queue{turn = Turn, waiters = Waiters, order = Order} = Queue, Queues) ->
-    {{value, Ticket}, Behind} = queue:out(Order),
-    case maps:take(Ticket, Waiters) of
-        {{Entry, _Came}, Others} ->
-            Next = #queue{head = Entry, turn = Turn + 1, waiters = Others, order = Behind},
-            {[{Key, Entry, turn}], Queues#{Key := Next}};
-        error ->
-            pass_on(Key, Queue#queue{order = Behind}, Queues)
-    end.
+pass_on(Key, #queue{waiters = Waiters, next = Next} = Queue, Queues) ->
+    {_Place, {Ticket, _, _} = Entry} = gb_trees:smallest(Waiters),
+    Granted = remove(Ticket, Queue#queue{head = Entry, first_late = Next}),
+    {[{Key, Entry, turn}], Queues#{Key := Granted}}.
 
 %% @doc Removes the starters of one node, without an answer to them.
 -spec evict(node(), queues()) -> {[answer()], queues()}.
 evict(Node, Queues) ->
-    Evict = fun(Key, #queue{head = {{HeadAt, _, _}, _, _}} = Queue, {Answers, Before}) ->
-        Waiters = maps:filter(fun({At, _, _}, _) -> At =/= Node end, Queue#queue.waiters),
-        Shorter = Queue#queue{waiters = Waiters},
-        case HeadAt of
-            Node ->
-                {Granted, Next} = pass_on(Key, Shorter, Before),
-                {Granted ++ Answers, Next};
-            _Other ->
-                {Answers, Before#{Key := Shorter}}
-        end
+    Leave = fun({Key, Ticket}, {Answers, Before}) ->
+        {Granted, Next} = leave(Key, Ticket, none, Before),
+        {Granted ++ Answers, Next}
     end,
-    maps:fold(Evict, {[], Queues}, Queues).
+    lists:foldl(Leave, {[], Queues}, [T || {_, {At, _, _}} = T <- tickets(Queues), At =:= Node]).
 
 %% @doc Returns the nodes that have a starter in any queue.
 -spec nodes(queues()) -> [node()].
 nodes(Queues) ->
-    lists:usort([
-        Node
-     || #queue{head = {Head, _, _}, waiters = Waiters} <- maps:values(Queues),
-        {Node, _, _} <- [Head | maps:keys(Waiters)]
-    ]).
+    lists:usort([Node || {_Key, {Node, _, _}} <- tickets(Queues)]).
+
+%% A head comes after its waiters, so that an eviction grants no turn to a starter that is next.
+-spec tickets(queues()) -> [{key(), ticket()}].
+tickets(Queues) ->
+    [
+        {Key, Ticket}
+     || {Key, #queue{head = {Head, _, _}, places = Places}} <- maps:to_list(Queues),
+        Ticket <- maps:keys(Places) ++ [Head]
+    ].

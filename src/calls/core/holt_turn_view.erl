@@ -31,7 +31,11 @@
     members :: members(),
     epoch = 0 :: non_neg_integer(),
     state = unasked ::
-        unasked | {asking, tag(), Unconfirmed :: members()} | {catching_up, tag()} | agreed | refused,
+        unasked
+        | {asking, tag(), Unconfirmed :: members()}
+        | {catching_up, tag()}
+        | agreed
+        | refused,
     %% The nodes that have this one's confirmation.
     confirmed = [] :: members()
 }).

@@ -208,8 +208,8 @@ set_out(Id, #starter{request = {Sup, Key, _, _}} = Starter, Turns) ->
     go_on(Id, Starter#starter{epoch = holt_turn_view:epoch(View), ahead = Ahead}, Turns).
 
 -spec granted(id(), #starter{}, [source()], holt_turn_view:members() | none, turns()) -> turns().
-granted(Id, #starter{ahead = [From | Ahead], granted = Granted} = Starter, Sources, Agreed, Turns) ->
-    {Sup, _, _, _} = Starter#starter.request,
+granted(Id, Starter, Sources, Agreed, Turns) ->
+    #starter{request = {Sup, _, _, _}, ahead = [From | Ahead], granted = Granted} = Starter,
     Needed =
         case Granted =:= [] andalso Agreed =:= members(Sup, Turns) of
             true -> [Node || Node <- Ahead, Node =:= Turns#turns.node];
@@ -232,7 +232,8 @@ leave(Id, #starter{request = {_, Key, _, _}} = Starter, Outcome, Turns) ->
 
 -spec set_out_again(id(), #starter{}, turns()) -> turns().
 set_out_again(Id, #starter{request = Request, attempt = Attempt} = Starter, Turns) ->
-    set_out(Id, #starter{request = Request, attempt = Attempt + 1}, leave(Id, Starter, none, Turns)).
+    Again = #starter{request = Request, attempt = Attempt + 1},
+    set_out(Id, Again, leave(Id, Starter, none, Turns)).
 
 -spec ticket(id(), #starter{}, turns()) -> ticket().
 ticket(Id, #starter{attempt = Attempt}, #turns{node = Node}) ->

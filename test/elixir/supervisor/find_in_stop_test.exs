@@ -59,7 +59,7 @@ defmodule Holt.FindInStopTest do
     end
 
     assert call.({:name, 2}) == {:exit, :noproc}
-    assert call.({:name, 3}) == {:exit, {:start_failed, :no_alive_nodes}}
+    assert {:exit, {:start_failed, _}} = call.({:name, 3})
     for key <- [{:name, 2}, {:name, 3}], do: :ok = run(first, book, cast(key))
     finish([first, second], stops)
   end

@@ -29,7 +29,10 @@ defmodule Holt.StartOnRequestTest do
     slow = spec(:slow, ledger, in_init: {Finding, :obey, [book]})
     :ok = Test.call(a, OnRequest, :cast, [slow, 1])
     starting = held(book, 1)
-    for node <- nodes, do: assert(Test.call(node, OnRequest, :call, [slow, 2, 50]) == {:exit, :timeout})
+
+    for node <- nodes,
+        do: assert(Test.call(node, OnRequest, :call, [slow, 2, 50]) == {:exit, :timeout})
+
     tell(starting, :go)
     assert Test.call(b, OnRequest, :call, [slow, 3]) == :ok
     Lab.await(fn -> Enum.sort(read(ledger, :slow)) == [1, 3] end)
@@ -59,7 +62,9 @@ defmodule Holt.StartOnRequestTest do
     book = Lab.book(a)
     request = {:apply, OnRequest, :note_and_exit, [book]}
 
-    for {host, restart} <- [{a, :temporary}, {b, :temporary}, {b, :permanent}, {b, :unsupervised}] do
+    holders = [{a, :temporary}, {b, :temporary}, {b, :permanent}, {b, :unsupervised}]
+
+    for {host, restart} <- holders do
       key = {:name, {host, restart}}
       spec = Map.put(Finding.spec(key), :restart, restart)
 
@@ -103,34 +108,35 @@ defmodule Holt.StartOnRequestTest do
     quarantined = {:exit, {:start_failed, {:quarantined, :no_database}}}
 
     for node <- nodes do
-      Lab.await(fn -> Test.call(node, OnRequest, :call, [refusing, 4, :infinity]) == quarantined end)
+      call = fn -> Test.call(node, OnRequest, :call, [refusing, 4, :infinity]) end
+      Lab.await(fn -> call.() == quarantined end)
     end
 
     :ok = Test.call(a, OnRequest, :cast, [refusing, 5])
     Lab.await(fn -> Lab.logs(logs, "are dropped: {:quarantined, :no_database}") == [a] end)
   end
 
-  test "a crowd shares the failure of an attempt that began after it came" do
-    {[a, _b] = nodes, ledger} = start()
-    book = Lab.book(a)
-    failing = spec(:room, ledger, before_name: {Finding, :obey, [book]})
-    first = async_call(a, failing, 0)
-    keeper = held(book, 1)
-    calls = for node <- nodes, n <- 1..10, do: async_call(node, failing, n)
+  for hook <- [:before_name, :in_init] do
+    test "a crowd shares the failure of an attempt that began after it came, #{hook}" do
+      {[a, _b] = nodes, ledger} = start()
+      book = Lab.book(a)
+      failing = spec(:room, ledger, [{unquote(hook), {Finding, :obey, [book]}}])
+      first = async_call(a, failing, 0)
+      starting = held(book, 1)
+      calls = for node <- nodes, n <- 1..10, do: async_call(node, failing, n)
+      find = &Task.async(fn -> Test.call(&1, OnRequest, :find, [failing]) end)
+      finds = for node <- nodes, _ <- 1..10, do: find.(node)
+      starters = &Test.call(&1, OnRequest, :starters, [])
+      Lab.await(fn -> Enum.sum(Enum.map(nodes, starters)) == 41 end)
+      for node <- nodes ++ nodes, do: Test.call(node, :sys, :get_state, [:holt_start_turns])
 
-    finds =
-      for node <- nodes, _ <- 1..10,
-          do: Task.async(fn -> Test.call(node, OnRequest, :find, [failing]) end)
-
-    Lab.await(fn -> Enum.sum(for n <- nodes, do: Test.call(n, OnRequest, :starters, [])) == 41 end)
-    for node <- nodes ++ nodes, do: Test.call(node, :sys, :get_state, [:holt_start_turns])
-
-    tell(keeper, {:exit, :stale})
-    assert {:exit, {:start_failed, {:stale, _}}} = Task.await(first, :infinity)
-    tell(held(book, 2), {:exit, :gone})
-    assert [{:exit, {:start_failed, {:gone, _}}}] = Enum.uniq(Task.await_many(calls, :infinity))
-    assert [{:error, {:gone, _}}] = Enum.uniq(Task.await_many(finds, :infinity))
-    assert length(Lab.notes(book)) == 2
+      tell(starting, {:exit, {:shutdown, :stale}})
+      assert Task.await(first, :infinity) == {:exit, {:start_failed, {:shutdown, :stale}}}
+      tell(held(book, 2), {:exit, @refusal})
+      assert Enum.uniq(Task.await_many(calls, :infinity)) == [exit: {:start_failed, @refusal}]
+      assert Enum.uniq(Task.await_many(finds, :infinity)) == [error: @refusal]
+      assert length(Lab.notes(book)) == 2
+    end
   end
 
   test "a node whose supervisor has stopped has another one start the child" do
@@ -142,7 +148,7 @@ defmodule Holt.StartOnRequestTest do
     assert node(Test.call(b, GenServer, :whereis, [via(2)])) == b
   end
 
-  test "a running child costs little more with the option, and a new one little more than start_child" do
+  test "the option costs little, for a running child and for a new one" do
     {[a, _b] = nodes, ledger} = start()
 
     for {host, n} <- Enum.with_index(nodes), {function, plain} <- [call: [60_000], cast: []] do
@@ -150,18 +156,27 @@ defmodule Holt.StartOnRequestTest do
       {:ok, pid} = Test.call(a, Finding, :find, [key])
       {:ok, _} = Test.call(a, :holt_supervisor, :move, [Lab.Dynamic, pid, host])
       start = [start: {Lab.Dynamic, Finding.spec(key)}]
-      cost = &Test.call(a, OnRequest, :reductions, [function, key, &1])
-      assert cost.([start]) <= 1.2 * cost.(plain)
+      [starting, without] = Test.call(a, OnRequest, :reductions, [function, key, [[start], plain]])
+      assert starting <= 1.2 * without
     end
 
-    work = fn -> Enum.zip_with(Enum.map(nodes, &Test.call(&1, OnRequest, :work, [])), &Enum.sum/1) end
+    work = fn ->
+      Enum.zip_with(Enum.map(nodes, &Test.call(&1, OnRequest, :work, [])), &Enum.sum/1)
+    end
 
     [_, _, [plain, plain_packets], [found, found_packets]] =
       for round <- 1..2, function <- [:start_child, :find_or_start] do
         specs = for n <- 1..500, do: spec({round, function, n}, ledger)
         name = &if(function == :start_child, do: [], else: [via(&1.id)])
         before = work.()
-        results = Lab.all(a, {:holt_supervisor, function}, Enum.map(specs, &([Lab.Dynamic | name.(&1)] ++ [&1])))
+
+        results =
+          Lab.all(
+            a,
+            {:holt_supervisor, function},
+            Enum.map(specs, &([Lab.Dynamic | name.(&1)] ++ [&1]))
+          )
+
         assert Enum.all?(results, &match?({:ok, _}, &1))
         Enum.zip_with(work.(), before, &((&1 - &2) / 500))
       end
@@ -186,7 +201,7 @@ defmodule Holt.StartOnRequestTest do
           {{:via, Holt.Registry, {Lab.None, 1}}, [start: start], ~r/1st .* no registry named/},
           {via(1), [start: Lab.Dynamic], ~r/3rd argument: the option start must be .* Lab.Dynamic/},
           {via(1), [start: {Lab.None, Agent}], ~r/3rd .* supervision tree, not Lab.None/},
-          {via(1), [begin: start], ~r/3rd argument: there is no option begin/},
+          {via(1), [child: start], ~r/3rd argument: there is no option child/},
           {via(1), [timeout: -1], ~r/3rd argument: .*option timeout/}
         ] do
       assert_raise ArgumentError, text, fn -> apply(Holt, function, [target, :ops, options]) end

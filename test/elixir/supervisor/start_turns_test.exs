@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.StartTurnsTest do
-  @moduledoc "Starts on request while members join, freeze, lose a connection, stop or are replaced."
+  @moduledoc "Starts on request while members join, freeze, disconnect, stop or are replaced."
   use ExUnit.Case
   import Lab.OnRequest, only: [spec: 2, spec: 3]
   alias Holt.Test
@@ -11,7 +11,7 @@ defmodule Holt.StartTurnsTest do
   @previous :holt_ct_release.previous()
   @old :holt_ct_release.args(@previous)
 
-  test "a start under way outlasts a join, a reset and a server's crash; a frozen member delays only its keys" do
+  test "a turn outlasts a join, a reset and a crash, and a frozen member delays only its keys" do
     # No node takes another for silent, so whatever waits for the frozen one waits until the thaw.
     cluster = cluster(2, [distribution: :local], silence_ms: 3_600_000)
     [a, b] = cluster.nodes
@@ -23,7 +23,10 @@ defmodule Holt.StartTurnsTest do
 
     c = Test.add_node(cluster)
     Lab.ready([a, b, c], @instances)
-    Test.call(b, Process, :exit, [Test.call(b, Process, :whereis, [:holt_start_turns]), :kill])
+    server = fn -> Test.call(b, Process, :whereis, [:holt_start_turns]) end
+    crashing = server.()
+    Test.call(b, Process, :exit, [crashing, :kill])
+    Lab.await(fn -> server.() not in [nil, crashing] end)
     seconds = for node <- [b, c], key <- 1..12, do: async_find(node, held.(key, node))
     await_starters([b, c], 12)
     Test.call(a, Node, :disconnect, [b])

@@ -52,15 +52,15 @@ defmodule Lab.OnRequest do
     length(monitors)
   end
 
-  @doc "Returns the reductions of the caller for one request to a running child."
-  def reductions(function, key, options) do
-    arguments = [via(key), {:add, 1} | options]
-    for _ <- 1..10, do: apply(Holt, function, arguments)
-    %{} = Holt.call(via(key), :ops, 60_000)
-    {:reductions, before} = Process.info(self(), :reductions)
-    for _ <- 1..1000, do: apply(Holt, function, arguments)
-    {:reductions, now} = Process.info(self(), :reductions)
-    (now - before) / 1000
+  @doc "Returns the caller's reductions for a request to a running child, in each of these forms."
+  def reductions(function, key, forms) do
+    for last <- forms do
+      %{} = Holt.call(via(key), :ops, start: {Lab.Dynamic, Lab.Finding.spec(key)}, timeout: 60_000)
+      {:reductions, before} = Process.info(self(), :reductions)
+      for _ <- 1..200, do: apply(Holt, function, [via(key), {:add, 1} | last])
+      {:reductions, now} = Process.info(self(), :reductions)
+      (now - before) / 200
+    end
   end
 
   @doc "Returns this node's reductions and sent packets."
