@@ -18,8 +18,9 @@
 when
     Outcome :: holt_turns:outcome().
 try_with(Sup, Key, Start) ->
-    Peers = peers(Sup),
-    case lists:all(fun holt_release:is_current/1, Peers) of
+    %% The connected nodes cost less to list than the members.
+    Peers = [Node || not are_current(nodes()), Node <- peers(Sup)],
+    case are_current(Peers) of
         true ->
             Start();
         false ->
@@ -27,6 +28,10 @@ try_with(Sup, Key, Start) ->
             Nodes = [Node || {_, Node} <- lists:sublist(Ranked, ?NODES)],
             with_locks(Nodes, Key, fun() -> await_replication(Start()) end)
     end.
+
+-spec are_current([node()]) -> boolean().
+are_current(Nodes) ->
+    lists:all(fun holt_release:is_current/1, Nodes).
 
 %% Returns the other members that can be expected to answer.
 -spec peers(Supervisor :: atom()) -> [node()].

@@ -79,7 +79,7 @@ init([]) ->
 -spec handle_call(term(), gen_server:from(), #data{}) ->
     {noreply, #data{}} | {reply, {error, unsupported}, #data{}}.
 handle_call({take, {Sup, _, _, _} = Request}, {Pid, _} = From, Before) ->
-    #data{callers = Callers} = Data = read_members(Sup, under_own_name(Before)),
+    #data{callers = Callers} = Data = know_members(Sup, under_own_name(Before)),
     Id = monitor(process, Pid),
     noreply(event({take, Id, Request}, Data#data{callers = Callers#{Id => From}}));
 handle_call(_Request, _From, Data) ->
@@ -93,10 +93,8 @@ handle_cast(_Message, Data) ->
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
 handle_info({?MODULE, Node, Messages}, Before) when is_atom(Node), length(Messages) >= 0 ->
-    Named = [Sup || {enter, _, {Sup, _, _, _}} <- Messages] ++ [Sup || {view, Sup, _} <- Messages],
-    Data = lists:foldl(fun read_members/2, under_own_name(Before), lists:usort(Named)),
-    Handle = fun(Message, Acc) -> event({message, Node, Message}, Acc) end,
-    noreply(lists:foldr(Handle, Data, Messages));
+    Handle = fun(Message, Data) -> event({message, Node, Message}, prepare(Message, Data)) end,
+    noreply(lists:foldr(Handle, under_own_name(Before), Messages));
 handle_info({?MODULE, Node, lost}, Data) when is_atom(Node) ->
     noreply(lose(Node, Data));
 handle_info({nodedown, Node}, Data) ->
@@ -160,6 +158,20 @@ shown(Sup, {name, Registry, Key}) ->
 
 %%--------------------------------------------------------------------
 %% Members
+
+-spec prepare(holt_turns:message(), #data{}) -> #data{}.
+prepare({enter, _Ticket, {Sup, _, _, _}}, Data) -> know_members(Sup, Data);
+prepare({view, Sup, _Message}, Data) -> read_members(Sup, Data);
+prepare(_Other, Data) -> Data.
+
+%% While starts are under way, the check keeps the views fresh.  One that lags is still safe: a new
+%% member asks all others until they have confirmed its view, and for that they read theirs.
+-spec know_members(Supervisor :: atom(), #data{}) -> #data{}.
+know_members(Sup, #data{turns = Turns, timers = Timers} = Data) ->
+    case is_map_key(check, Timers) andalso holt_turns:members(Sup, Turns) =/= [] of
+        true -> Data;
+        false -> read_members(Sup, Data)
+    end.
 
 -spec read_members(Supervisor :: atom(), #data{}) -> #data{}.
 read_members(Sup, #data{turns = Turns} = Data) ->

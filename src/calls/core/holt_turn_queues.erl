@@ -74,6 +74,8 @@ remove(Ticket, #queue{waiters = Waiters, places = Places} = Queue) ->
 -spec leave(key(), ticket(), outcome(), queues()) -> {[answer()], queues()}.
 leave(Key, Ticket, Outcome, Queues) ->
     case Queues of
+        #{Key := #queue{head = {Ticket, _, _}, places = Places}} when map_size(Places) =:= 0 ->
+            {[], maps:remove(Key, Queues)};
         #{Key := #queue{head = {Ticket, _, _}} = Queue} ->
             Answered = answered_by(Outcome, Queue),
             Shorter = lists:foldl(fun remove/2, Queue, [Of || {Of, _, _} <- Answered]),
