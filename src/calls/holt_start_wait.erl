@@ -31,6 +31,7 @@ children(_Other) ->
 
 -spec want({Supervisor :: atom(), Id :: term()}) -> term().
 want({Sup, Id}) ->
+    ok = holt_start_slots:want(Sup, Id),
     case holt_nif:child_get(Sup, Id) of
         {Owner, _, {_, _} = Member, _, _, _, _} when Owner =/= absent ->
             erlang:send(holt_children:at(Member), {start_wanted, Id}, [noconnect, nosuspend]);

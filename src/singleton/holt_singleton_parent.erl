@@ -33,14 +33,16 @@ start(Guard, #{name := Registry} = Config, Token) ->
             _:Reason:Stack -> exit({start_error, {Reason, Stack}})
         end,
     true = link(Pid),
+    ok = holt_singleton_mail:deliver(Config, Pid),
     _ = holt_nif:claim(Registry, holder, holt_value:encode(Token), Pid, new),
     Guard ! {started, self(), Pid},
-    wait(Guard, Pid, none).
+    wait(Config, Guard, Pid, none).
 
-%% `Awaited' is the reference of the gate that is closing, then of the barrier behind the last
+%% `Awaited' is the reference of the gate that is closing, then of the wait for the last
 %% casts, and then of the search for the child's followers.
--spec wait(Guard :: pid(), Child :: pid(), Awaited :: reference() | none) -> no_return().
-wait(Guard, Pid, Awaited) ->
+-spec wait(holt_singleton_sup:config(), Guard :: pid(), Child :: pid(), reference() | none) ->
+    no_return().
+wait(Config, Guard, Pid, Awaited) ->
     receive
         {'EXIT', Pid, Reason} ->
             ok = holt_marks:note_exit(Pid, Reason),
@@ -49,33 +51,31 @@ wait(Guard, Pid, Awaited) ->
             Move = #{moving => none, below => [], linked => [], is_stop => true},
             Gate = holt_gate:close(Pid, Move),
             ok = holt_gate:admit_casts(Pid, CastsUntil, false),
-            wait(Guard, Pid, Gate);
+            wait(Config, Guard, Pid, Gate);
         {Awaited, closed} ->
-            wait(Guard, Pid, flush(Pid));
+            wait(Config, Guard, Pid, flush(Config, Pid));
         {Awaited, Progress} when Progress =:= calls_open; Progress =:= cast_admitted ->
-            wait(Guard, Pid, Awaited);
+            wait(Config, Guard, Pid, Awaited);
         {Awaited, marked} ->
             Guard ! {quiet, self()},
-            wait(Guard, Pid, none);
+            wait(Config, Guard, Pid, none);
         {Awaited, _Flushed} ->
-            wait(Guard, Pid, holt_followers:mark([Pid]));
+            wait(Config, Guard, Pid, holt_followers:mark([Pid]));
         {Guard, stop} ->
             ok = holt_gate:refuse_casts(Pid),
             true = exit(Pid, shutdown),
-            wait(Guard, Pid, none);
+            wait(Config, Guard, Pid, none);
         {'EXIT', Guard, _} ->
             %% Nothing would stop the child at the end of the lease.
             true = exit(Pid, kill),
-            wait(Guard, Pid, none);
+            wait(Config, Guard, Pid, none);
         _Other ->
-            wait(Guard, Pid, Awaited)
+            wait(Config, Guard, Pid, Awaited)
     end.
 
-%% Once the gate is closed, all casts are in the mailbox.  Only an OTP process can show that it has
-%% handled them.
--spec flush(Child :: pid()) -> reference().
-flush(Pid) ->
-    case holt_probe:is_otp(Pid) of
-        true -> holt_handoff:barrier(Pid);
-        false -> holt_followers:mark([Pid])
-    end.
+%% Once the gate is closed, all casts are in the mailbox.  This process has to go on taking orders.
+-spec flush(holt_singleton_sup:config(), Child :: pid()) -> reference().
+flush(Config, Pid) ->
+    {Parent, Ref} = {self(), make_ref()},
+    _ = spawn(fun() -> Parent ! {Ref, holt_singleton_mail:flush(Config, Pid)} end),
+    Ref.

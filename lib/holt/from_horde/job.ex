@@ -35,6 +35,7 @@ defmodule Holt.FromHorde.Job do
     announce = fn pid ->
       if Process.alive?(job) and Board.in_charge(instance) != entry.side do
         Record.put(instance, key, %{moving | pid: pid})
+        if kind != :copy, do: Side.note_move(instance, key, pid)
         true
       end
     end

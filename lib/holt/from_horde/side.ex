@@ -161,6 +161,13 @@ defmodule Holt.FromHorde.Side do
     Agent.get(instance.stopper, fn _ -> attempt(:unknown, stop) end, :infinity)
   end
 
+  @doc "Makes `Holt.moving?/0` true in a child that `stop_child/3` is about to stop."
+  @spec note_move(Instance.t(), Record.key(), pid() | nil) :: :ok
+  def note_move(instance, {side, id}, pid) do
+    pids = if side == :holt, do: :holt_keepers.process(instance.name, id), else: List.wrap(pid)
+    Enum.each(pids, &:holt_marks.note_mover(&1, :none))
+  end
+
   defp recorded_pid(instance, key), do: Record.get(instance, key)[:pid]
 
   # A stop by pid would miss a child that keeps restarting, block Horde's other callers during a

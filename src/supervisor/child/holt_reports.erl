@@ -122,12 +122,21 @@ line(overdue_messages, _) ->
         "has to leave with messages still in its mailbox; "
         "raise its shutdown, or an entity type's handoff_ms",
     {warning, calls, Format, []};
+line({unread, Count}, _) ->
+    {warning, calls, "has to leave with ~ts unread messages in its mailbox", [Count]};
+line({postponed, Count, Why}, _) ->
+    {warning, messages, "loses ~ts casts that it has postponed, because " ++ loss(Why), [Count]};
 line({dropped, Count}, _) ->
     {warning, messages, "has stayed down, so ~ts messages to it are dropped", [Count]};
 line({bad_strategy, Why}, _) ->
     {error, callbacks, "is placed by hashing, because the distribution module failed: ~ts", [Why]};
 line(_What, _) ->
     none.
+
+-spec loss(redacted | too_large | previous_release) -> string().
+loss(redacted) -> "its format_status/1 may have changed them; leave the key postponed as it is";
+loss(too_large) -> "they exceed handoff_bytes_max, or spec_bytes_max if no node is ready for it";
+loss(previous_release) -> "its next node runs holt 0.11.0".
 
 -spec event(What :: term(), Notes :: map()) -> {[atom()], map(), map()} | none.
 event({exited, Reason}, _) ->

@@ -13,8 +13,8 @@
 %% Only {@link done/4} frees a slot.  None expires.
 -module(holt_lanes).
 
--export([new/0, add/4, admit/3, done/4, drop/2, left/2, wake/1, hint/3, weigh/3]).
--export([set_aside/2, expedite/2, excuse/3, has_queue/3, has_pending/2]).
+-export([new/0, new/1, add/4, admit/3, done/4, drop/2, left/2, wake/1, hint/3, weigh/3]).
+-export([set_aside/2, expedite/2, excuse/3, relieve/3, has_queue/3, has_pending/2]).
 -export([tick/3, due/1, overdue/2, suspects/2, find/2, is_busy/2, counts/1, sizes/1]).
 
 -export_type([lanes/0, kind/0, key/0, lane/0, job/0, outcome/0, condition/0]).
@@ -23,6 +23,9 @@
 -define(OVERDUE_MS, 30000).
 %% The longest delay of a job that was added again while it was active.
 -define(AGAIN_MS, 50).
+
+%% A younger start is not asked whether it waits for a pool.
+-define(YOUNG_MS, 10).
 
 %% So many waits of a lane are looked at.  It lacks CPU time if one in eight of them does.
 -define(SAMPLE, 64).
@@ -55,6 +58,7 @@
 }).
 
 -record(lanes, {
+    max_starts :: pos_integer() | infinity,
     lanes = #{} :: #{lane() => #lane{}},
     queued = #{} :: #{key() => job()},
     active = #{} :: #{key() => #active{}},
@@ -69,7 +73,11 @@
 
 -spec new() -> lanes().
 new() ->
-    #lanes{}.
+    new(infinity).
+
+-spec new(MaxStarts :: pos_integer() | infinity) -> lanes().
+new(MaxStarts) ->
+    #lanes{max_starts = MaxStarts}.
 
 %%--------------------------------------------------------------------
 %% Jobs that wait
@@ -322,6 +330,22 @@ excuse(Now, LacksCpu, #lanes{lanes = Lanes, active = Active} = All) ->
     end,
     All#lanes{lanes = maps:map(Excuse, Lanes)}.
 
+%% @doc To be called before {@link admit/3}.  Shrinks the windows of the lanes whose starts wait for
+%% a connection pool.  `IsQueued' returns whether that is so for a child.
+-spec relieve(Now :: integer(), IsQueued :: fun((Id :: term()) -> boolean()), lanes()) -> lanes().
+relieve(Now, IsQueued, Before) ->
+    Queued = [
+        Name
+     || {{start, Id}, #active{job = {Name, _, _}, since = Since}} <- starts(Before),
+        Since + ?YOUNG_MS < Now,
+        IsQueued(Id)
+    ],
+    Relieve = fun(Name, Its, All) ->
+        #lane{pace = Pace} = Lane = lane(Name, All),
+        store(Name, Lane#lane{pace = holt_pace:relieve(length(Its), Pace)}, All)
+    end,
+    maps:fold(Relieve, Before, maps:groups_from_list(fun(Name) -> Name end, Queued)).
+
 -spec current_waits(lane(), holt_pace:pace(), #{key() => #active{}}) -> [key()].
 current_waits(Name, Pace, Active) ->
     [
@@ -458,11 +482,11 @@ sizes(#lanes{lanes = Lanes}) ->
     [{Name, Size} || {Name, #lane{size = Size}} <- maps:to_list(Lanes)].
 
 -spec lane(lane(), lanes()) -> #lane{}.
-lane({Kind, _} = Name, #lanes{lanes = Lanes}) ->
+lane({Kind, _} = Name, #lanes{lanes = Lanes, max_starts = Max}) ->
     case Lanes of
         #{Name := Lane} -> Lane;
-        #{} when Kind =:= start; Kind =:= retry -> #lane{pace = holt_pace:new(unknown)};
-        #{} -> #lane{pace = holt_pace:new(fixed)}
+        #{} when Kind =:= start; Kind =:= retry -> #lane{pace = holt_pace:new(unknown, Max)};
+        #{} -> #lane{pace = holt_pace:new(fixed, Max)}
     end.
 
 -spec store(lane(), #lane{}, lanes()) -> lanes().

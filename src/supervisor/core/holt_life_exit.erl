@@ -7,7 +7,9 @@
 
 -import(holt_life_goal, [also/2, depart/1, redirect/2]).
 
--export([exited/4, failed/3]).
+-export([exited/4, failed/3, needs_receipt/1, purpose/1, awareness/1]).
+
+-export_type([purpose/0]).
 
 %% The first and the last pause before a start that has returned `ignore' is repeated.  They double,
 %% and add up to five seconds.
@@ -20,6 +22,9 @@
 %% Only an exit that is the child's `own' can end it for good.  `excused' is restarted whatever its
 %% restart type, but counts as a crash.
 -type cause() :: own | node_stops | lost_name | by_link | given_state | excused.
+%% Why a process gets its exit signal.  `needs_peer': its record has no target, and lasts only as
+%% long as another member does.  `abandoned': its record is left as it is.
+-type purpose() :: ends | moves | needs_peer | abandoned.
 
 %%--------------------------------------------------------------------
 %% Exits
@@ -71,14 +76,59 @@ cause(Reason, IsCrash, #{now := Now} = Exit, #life{excuse = Excuse, restart = Re
 -spec is_unsignalled(Reason :: term(), IsCrash :: boolean(), life()) -> boolean().
 is_unsignalled(_Reason, _IsCrash, #life{unanswered = #goal{}}) ->
     false;
+is_unsignalled(killed, _IsCrash, #life{shutdown = brutal_kill}) ->
+    false;
 is_unsignalled(_Reason, _IsCrash, #life{goal = #goal{signal = dead}}) ->
     true;
+is_unsignalled(_Reason, _IsCrash, #life{goal = #goal{signal = reached}}) ->
+    false;
 is_unsignalled(Reason, IsCrash, #life{goal = #goal{why = Why} = Goal}) ->
     IsOurs = Reason =:= holt_life_goal:exit_reason(Why) orelse Reason =:= killed,
     case Goal of
         _ when IsOurs -> false;
         #goal{signal = obeys} -> true;
         #goal{signal = traps, process = #{otp := IsOtp}} -> IsOtp andalso not IsCrash
+    end.
+
+%% @doc Returns whether the process is to show that it has reached its exit signal.  Its reason does
+%% not: `terminate/2' may exit with any, for example in a call to a child that stops too.
+-spec needs_receipt(life()) -> boolean().
+needs_receipt(#life{restart = permanent}) -> false;
+needs_receipt(#life{goal = #goal{why = finish}}) -> false;
+needs_receipt(#life{goal = #goal{released = true}}) -> false;
+needs_receipt(#life{goal = #goal{process = #{otp := IsOtp}}}) -> IsOtp.
+
+%% @doc Returns whether a process that is being stopped has been told so.  `untold': an exit would
+%% be its own.  `asked': it may be handling the request for its state, and exit before it replies.
+-spec awareness(life()) -> told | asked | untold.
+awareness(#life{goal = #goal{released = true}}) ->
+    told;
+awareness(#life{phase = asking, goal = #goal{silent = IsBusy, process = #{otp := IsOtp}}}) when
+    IsBusy; not IsOtp
+->
+    asked;
+awareness(#life{phase = stopping, unanswered = Unanswered, shutdown = Shutdown} = Life) ->
+    #life{goal = #goal{signal = Signal}} = Life,
+    IsAhead = Signal =:= dead orelse (Signal =:= traps andalso needs_receipt(Life)),
+    case IsAhead andalso Unanswered =:= none andalso Shutdown =/= brutal_kill of
+        true -> untold;
+        false -> told
+    end;
+awareness(#life{}) ->
+    untold.
+
+%% @doc Returns what is to become of a child whose process is being stopped.
+-spec purpose(life()) -> purpose().
+purpose(#life{goal = #goal{why = Why, to = To}}) ->
+    case {Why, To} of
+        {finish, _} -> ends;
+        {conflict, _} -> ends;
+        {abandon, _} -> abandoned;
+        {replace, _} -> moves;
+        {_, here} -> abandoned;
+        {evacuate, line} -> moves;
+        {_, line} -> needs_peer;
+        {_, _Member} -> moves
     end.
 
 -spec report_unanswered(life()) -> [holt_lifecycle:action()].

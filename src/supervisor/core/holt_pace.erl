@@ -6,7 +6,9 @@
 %% sort.
 %%
 %% The <em>window</em> bounds the starts.  It grows by one for a quick start, shrinks by one for a
-%% start that had to queue somewhere, and is halved by a failure.
+%% start that had to queue somewhere, and is halved by a failure.  Starts that are seen in the queue
+%% of a connection pool take their slots away, since the application's requests wait behind them.
+%% It never exceeds the option `max_starts', or children would stop long before they can start.
 %%
 %% Waits share the window while processes stop quickly, so that few children are down at a time.
 %% Waits that make no progress are <em>set aside</em>: they keep their slots but leave the window,
@@ -19,15 +21,17 @@
 %% time.
 -module(holt_pace).
 
--export([new/1, set_style/2, hint/2, weigh/2]).
+-export([new/2, set_style/2, hint/2, weigh/2]).
 -export([has_room/2, take/3, free/4, beat/3, due/2, tick/2, set_aside/2, is_overtaken/2]).
--export([is_suspect/2, is_current_wait/2, restart_beat/2]).
+-export([is_suspect/2, is_current_wait/2, restart_beat/2, relieve/2]).
 
 -export_type([pace/0, class/0, style/0, hint/0, slot/0, result/0]).
 
 %% The least and the most starts that run side by side.
 -define(STARTS_MIN, 32).
 -define(STARTS_MAX, 4096).
+%% The least if they queue for a pool, which other work may keep busy for ever.
+-define(POOLED_MIN, 4).
 %% Starts that are quicker than this gain nothing from a larger window than this.
 -define(QUICK_MS, 200).
 -define(QUICK_STARTS, 128).
@@ -58,6 +62,9 @@
 -record(pace, {
     style :: style(),
     window :: pos_integer(),
+    %% The window after the first start, which only a pool's queue lowers, and the largest one.
+    least :: pos_integer(),
+    most :: pos_integer(),
     %% The slots that are in the window.  Only the waits of the current generation are.
     starts = 0 :: non_neg_integer(),
     waits = 0 :: non_neg_integer(),
@@ -81,9 +88,11 @@
 
 -opaque pace() :: #pace{}.
 
--spec new(unknown | fixed) -> pace().
-new(unknown) -> #pace{style = unknown, window = 1};
-new(fixed) -> #pace{style = fixed, window = ?FIXED}.
+-spec new(unknown | fixed, MaxStarts :: pos_integer() | infinity) -> pace().
+new(unknown, Max) ->
+    #pace{style = unknown, window = 1, least = min(?STARTS_MIN, Max), most = min(?STARTS_MAX, Max)};
+new(fixed, _Max) ->
+    #pace{style = fixed, window = ?FIXED, least = ?FIXED, most = ?FIXED}.
 
 %% @doc Notes what the first successful start has shown.
 -spec set_style(unknown | serial | parallel, pace()) -> pace().
@@ -133,14 +142,14 @@ capacity(#pace{style = Style, window = Window} = Pace) ->
             {serial, #pace{fastest_ms = Ms}} when is_integer(Ms) -> {Window, per_period(1, Ms)};
             {parallel, #pace{mean_ms = Ms}} when is_number(Ms) -> {Window, per_period(Window, Ms)};
             {_, #pace{hint = {serial, Ms}}} -> {Window, per_period(1, Ms)};
-            {_, #pace{hint = {parallel, Ms}}} -> parallel_capacity(Window, Ms);
-            {_, #pace{hint = none}} -> parallel_capacity(Window, ?QUICK_MS)
+            {_, #pace{hint = {parallel, Ms}}} -> parallel_capacity(Pace, Ms);
+            {_, #pace{hint = none}} -> parallel_capacity(Pace, ?QUICK_MS)
         end,
     {Least, min(max(Least, Starts), states_max(Pace))}.
 
--spec parallel_capacity(pos_integer(), Ms :: number()) -> {pos_integer(), non_neg_integer()}.
-parallel_capacity(Window, Ms) ->
-    Least = max(Window, ?STARTS_MIN),
+-spec parallel_capacity(pace(), Ms :: number()) -> {pos_integer(), non_neg_integer()}.
+parallel_capacity(#pace{window = Window} = Pace, Ms) ->
+    Least = max(Window, Pace#pace.least),
     {Least, per_period(Least, Ms)}.
 
 -spec per_period(SideBySide :: pos_integer(), Ms :: number()) -> non_neg_integer().
@@ -201,12 +210,18 @@ note_start(Ms, Since, #pace{fastest_ms = Fastest, mean_ms = Mean, latest_ms = La
     }.
 
 -spec resize(integer(), pace()) -> pace().
-resize(By, #pace{style = parallel, window = Window} = Pace) ->
-    Pace#pace{window = max(?STARTS_MIN, min(Window + By, ?STARTS_MAX))};
+resize(By, #pace{style = parallel, window = Window, least = Least, most = Most} = Pace) ->
+    Pace#pace{window = max(Least, min(Window + By, Most))};
 resize(By, #pace{style = serial, window = Window, fastest_ms = Ms} = Pace) when is_integer(Ms) ->
-    Pace#pace{window = max(1, min(Window + By, ?QUEUE_MS div max(Ms, 1)))};
-resize(By, #pace{window = Window} = Pace) ->
-    Pace#pace{window = max(1, min(Window + By, ?STARTS_MAX))}.
+    Pace#pace{window = max(1, lists:min([Window + By, ?QUEUE_MS div max(Ms, 1), Pace#pace.most]))};
+resize(By, #pace{window = Window, most = Most} = Pace) ->
+    Pace#pace{window = max(1, min(Window + By, Most))}.
+
+%% @doc Notes that so many starts wait for a connection.  One of them keeps the pool busy.
+-spec relieve(Queued :: pos_integer(), pace()) -> pace().
+relieve(Queued, #pace{starts = Starts, window = Window, least = Least} = Pace) ->
+    Fits = max(?POOLED_MIN, Starts - Queued + 1),
+    Pace#pace{window = min(Window, Fits), least = min(Least, Fits)}.
 
 %% @doc To be called once a second.  Starts that have not ended may be slow, or may hang.  The
 %% window doubles if none has ended since the last tick, and the caller says that more may be

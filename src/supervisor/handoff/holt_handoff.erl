@@ -17,7 +17,7 @@
 -include("holt_handoff.hrl").
 
 %% For the keeper of the old process
--export([barrier/1, ask/2, answer/2, die/2, signal/2]).
+-export([barrier/1, ask/2, has_read/2, answer/2, die/2, signal/2, signal/3]).
 %% For the keeper of the new process
 -export([offer/2, preload/1, deliver/1, resolve/3, caused/2]).
 
@@ -32,6 +32,7 @@
 %% only if it has to.  `probe': no process of its kind has been asked, and maybe one is `awaited'.
 %% `patient': a stop waits while it works off its messages.  `conflict_exit': it gets Horde's exit
 %% before that of its keeper.  `doubted': another of its kind has ignored the request.
+%% `postpones': it is a state machine, whose successor gets its postponed casts.
 -type profile() :: #{
     otp := boolean(),
     ask := non_neg_integer() | false,
@@ -39,16 +40,19 @@
     stays := boolean(),
     bytes_max := non_neg_integer(),
     kind | probe => holt_probe:kind(),
-    awaited | patient | conflict_exit | doubted => boolean()
+    awaited | patient | conflict_exit | doubted | postpones => boolean()
 }.
 
-%% In the dictionary of a keeper: the message for the process that it is starting.
+%% In the dictionary of a keeper: the messages for the process that it is starting.
 -define(OFFER, '$holt_handoff').
 
 %% @doc Sends a system message without an effect.  The reply shows that earlier ones are handled.
 -spec barrier(pid()) -> reference().
 barrier(Pid) ->
-    Ref = make_ref(),
+    barrier(Pid, make_ref()).
+
+-spec barrier(pid(), reference()) -> reference().
+barrier(Pid, Ref) ->
     Pid ! {system, {self(), Ref}, {debug, {statistics, get}}},
     Ref.
 
@@ -63,6 +67,19 @@ ask(Pid, #{handoff_tag := Tag, handoff_ms := Ms}) ->
 -spec begin_handoff(Tag :: atom(), reference()) -> tuple().
 begin_handoff(Tag, Ref) when ?USES_CALLS(Tag) -> {'$gen_call', {self(), Ref}, {Tag, begin_handoff}};
 begin_handoff(Module, Ref) -> {Module, begin_handoff, self(), Ref}.
+
+%% @doc Returns whether a local process has taken that request out of its mailbox.
+-spec has_read(pid(), Request :: reference()) -> boolean().
+has_read(Pid, Ref) ->
+    IsRequest = fun
+        ({'$gen_call', {_, Of}, _}) -> Of =:= Ref;
+        ({_, begin_handoff, _, Of}) -> Of =:= Ref;
+        (_Other) -> false
+    end,
+    case process_info(Pid, messages) of
+        {messages, Messages} -> not lists:any(IsRequest, Messages);
+        undefined -> false
+    end.
 
 -spec answer(Reply :: tuple(), holt_children:config()) ->
     restart | {resume, binary()} | {error, refusal()}.
@@ -86,10 +103,16 @@ die(Pid, #{handoff_tag := Tag}) ->
 
 %% @doc Sends the exit signal, and returns how the process takes it.  The caller gets its exit.
 -spec signal(pid(), Reason :: term()) -> traps | obeys | dead.
-signal(Pid, Reason) when node(Pid) =/= node() ->
+signal(Pid, Reason) ->
+    signal(Pid, Reason, none).
+
+%% @doc Does the same.  An OTP process that traps exits sends `{Receipt, _}' when the signal is its
+%% next message.  So nothing that takes time may come between the barrier and the signal.
+-spec signal(pid(), Reason :: term(), Receipt :: reference() | none) -> traps | obeys | dead.
+signal(Pid, Reason, _Receipt) when node(Pid) =/= node() ->
     ok = holt_marks:condemn(self()),
     send_exit(Pid, Reason, traps);
-signal(Pid, Reason) ->
+signal(Pid, Reason, Receipt) ->
     case process_info(Pid, [trap_exit, parent, initial_call]) of
         undefined ->
             send_exit(Pid, Reason, dead);
@@ -99,10 +122,12 @@ signal(Pid, Reason) ->
             %% An OTP process that traps exits obeys the exit signal of its parent only.
             ok = holt_marks:condemn(self()),
             true = link(Pid),
+            _ = Receipt =:= none orelse barrier(Pid, Receipt),
             Pid ! {system, {self(), make_ref()}, {terminate, Reason}},
             send_exit(Pid, Reason, traps);
         _Traps ->
             ok = holt_marks:condemn(self()),
+            _ = Receipt =:= none orelse barrier(Pid, Receipt),
             send_exit(Pid, Reason, traps)
     end.
 
@@ -113,10 +138,13 @@ send_exit(Pid, Reason, How) ->
     true = exit(Pid, Reason),
     How.
 
-%% @doc Prepares the delivery of a move's state to the process that the caller is about to start.
+%% @doc Prepares the delivery of a move's state and casts to the process that the caller is about to
+%% start.
 -spec offer(holt_child:move(), holt_children:config()) -> ok.
-offer(#{state := Packed}, #{name := Name, handoff_tag := Tag}) when is_binary(Packed) ->
-    _ = [put(?OFFER, end_handoff(Tag, State)) || State <- unpack(Name, Packed)],
+offer(#{state := Packed}, #{name := Name, handoff_tag := Tag} = Config) when is_binary(Packed) ->
+    {States, Casts} = holt_postponed:unpack(Name, Packed),
+    _ = Casts =:= [] orelse holt_keepers:set_fact(Config, has_had_casts, true),
+    _ = put(?OFFER, [end_handoff(Tag, State) || State <- States] ++ as_messages(Casts)),
     ok;
 offer(_Move, _Config) ->
     ok.
@@ -129,22 +157,26 @@ end_handoff(Tag, State) when ?USES_CALLS(Tag) -> {'$gen_cast', {Tag, end_handoff
 end_handoff(Module, State) ->
     {Module, end_handoff, State}.
 
-%% A state that this VM cannot decode is counted and logged.
--spec unpack(atom(), binary()) -> [term()].
-unpack(Name, Packed) ->
-    [State || State <- [holt_value:decode(Name, Packed)], State =/= {holt_encoded, Packed}].
+-spec as_messages(Casts :: [term()]) -> [tuple()].
+as_messages(Casts) ->
+    [{'$gen_cast', Cast} || Cast <- Casts].
+
+-spec send_all(pid(), Messages :: [tuple()]) -> ok.
+send_all(Pid, Messages) ->
+    lists:foreach(fun(Message) -> Pid ! Message end, Messages).
 
 %% @doc Puts the offered state into the mailbox of a child that is about to register a name during
 %% its start.  Otherwise a request by that name could arrive before the state.
 -spec preload(holt_lineage:keeper()) -> ok.
-preload({Keeper, #{handoff := IsOn, names := Names}}) when node(Keeper) =:= node() ->
+preload({Keeper, Config}) when node(Keeper) =:= node() ->
     case get('$ancestors') of
-        [Keeper, _Supervisor] when IsOn; Names =/= none ->
+        [Keeper, _Supervisor] ->
             _ = [
-                {self() ! Message, Keeper ! {state_delivered, self()}}
-             || put(?OFFER, asked) =:= undefined,
+                {send_all(self(), Messages), Keeper ! {state_delivered, self()}}
+             || may_offer(Config),
+                put(?OFFER, asked) =:= undefined,
                 {dictionary, Entries} <- [process_info(Keeper, dictionary)],
-                {?OFFER, Message} <- Entries
+                {?OFFER, Messages} <- Entries
             ],
             ok;
         _ ->
@@ -153,28 +185,37 @@ preload({Keeper, #{handoff := IsOn, names := Names}}) when node(Keeper) =:= node
 preload(_RemoteKeeper) ->
     ok.
 
+%% This spares most starts the look at their keepers.
+-spec may_offer(holt_children:config()) -> boolean().
+may_offer(#{handoff := false, names := none} = Config) ->
+    holt_keepers:fact(Config, has_had_casts) =:= true;
+may_offer(_Config) ->
+    true.
+
 %% @doc Sends the offered state to the process that has started, unless it has it already.
 -spec deliver(pid()) -> ok.
 deliver(Pid) ->
     case erase(?OFFER) of
         undefined ->
             ok;
-        Message ->
+        Messages ->
             receive
                 {state_delivered, Pid} -> ok
-            after 0 ->
-                Pid ! Message,
-                ok
+            after 0 -> send_all(Pid, Messages)
             end
     end.
 
 %% @doc Sends a running process another state of its child, if its tag has a message for that.
+%% The casts that came with the state are sent in any case.
 -spec resolve(pid(), Packed :: binary(), holt_children:config()) -> ok | unsupported.
-resolve(Pid, Packed, #{name := Name, handoff_tag := Tag}) when ?USES_CALLS(Tag) ->
-    _ = [gen_server:cast(Pid, {Tag, resolve_conflict, State}) || State <- unpack(Name, Packed)],
-    ok;
-resolve(_Pid, _Packed, _Config) ->
-    unsupported.
+resolve(Pid, Packed, #{name := Name, handoff_tag := Tag}) ->
+    {States, Casts} = holt_postponed:unpack(Name, Packed),
+    Merges = [{Tag, resolve_conflict, State} || ?USES_CALLS(Tag), State <- States],
+    ok = send_all(Pid, as_messages(Merges ++ Casts)),
+    case States =:= [] orelse ?USES_CALLS(Tag) of
+        true -> ok;
+        false -> unsupported
+    end.
 
 %% @doc Returns whether a process crashed on one of these messages.
 -spec caused(Reason :: term(), holt_children:config()) -> boolean().

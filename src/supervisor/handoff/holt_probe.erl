@@ -10,7 +10,7 @@
 %% until {@link holt_retrial} gives their kind up.
 -module(holt_probe).
 
--export([profile/4, hands_over/3, is_otp/1, is_idle/1, activity/1, flush/1]).
+-export([profile/4, hands_over/3, is_otp/1, is_machine/1, is_idle/1, activity/1, flush/1]).
 -export([claim/3, release/2, learn/3]).
 
 -export_type([kind/0, verdict/0]).
@@ -40,10 +40,12 @@ profile(Name, Pid, Spec, Why) ->
     {Module, IsOtp, MayKnow} = inspect(Pid, ?USES_CALLS(Tag)),
     Kind = {function_name(Spec, Config), Module},
     IsPatient = lists:any(fun holt_child:is_patient/1, Spec),
+    HasSuccessor = Why =/= conflict andalso Why =/= abandon,
     Quiet = (holt_lifecycle:unaware())#{
         otp := IsOtp,
         bytes_max := Max,
         patient => IsPatient,
+        postpones => HasSuccessor andalso IsOtp andalso has_states(Module),
         conflict_exit => Why =:= conflict andalso holt_compat:is_horde(Name)
     },
     IsWanted = Why =/= abandon andalso (Why =/= conflict orelse ?USES_CALLS(Tag)),
@@ -71,6 +73,16 @@ hands_over(Name, Pid, Spec) ->
 -spec is_otp(pid()) -> boolean().
 is_otp(Pid) ->
     element(2, inspect(Pid, true)).
+
+%% @doc Returns whether a process is a `gen_statem'.
+-spec is_machine(pid()) -> boolean().
+is_machine(Pid) ->
+    {Module, IsOtp, _MayKnow} = inspect(Pid, true),
+    IsOtp andalso has_states(Module).
+
+-spec has_states(module()) -> boolean().
+has_states(Module) ->
+    erlang:function_exported(Module, callback_mode, 0).
 
 %% @doc Returns true only if a process has handled all its messages, so that it needs no barrier.
 -spec is_idle(pid()) -> boolean().

@@ -82,6 +82,7 @@ await_others(Sup, Keeper, {Registry, Key} = Name, Deadline) ->
                 {_, down} ->
                     {reserved, holt_lineage:reserved(Keeper)};
                 {_, {coming, Id, Value, Ms}} ->
+                    ok = holt_start_slots:want(Sup, Id),
                     ok = await_name_or_record(Name, Sup, Id, Value, min(Ms, Left)),
                     await_others(Sup, Keeper, Name, Deadline)
             end;

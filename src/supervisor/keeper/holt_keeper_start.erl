@@ -43,7 +43,7 @@ first_try(Name, Id, From, #{restart := Restart, shutdown := Shutdown} = Child) -
     ok = holt_settling:await_maps(Name),
     {Move, Further} = inherited_moves(Child),
     Rank = holt_name_rank:of_child(Name, Id),
-    case run(Name, Id, Child, Move, From) of
+    case holt_start_slots:run(Name, Id, first, fun() -> run(Name, Id, Child, Move, From) end) of
         {started, Started, Seq} ->
             Revoked = holt_revocation:revoke(Name, Id, maps:get(revokes, Child, [])),
             ok = holt_name_rank:realign(Name, Id, element(2, Started), Rank),
@@ -194,7 +194,7 @@ again_unless_stopped(Child, #data{name = Name, id = Id} = Data) ->
             _ = holt_keepers:start_failed(Name, Id),
             {[{failed, killed}], Data};
         false ->
-            again(Child, Data)
+            holt_start_slots:run(Name, Id, again, fun() -> again(Child, Data) end)
     end.
 
 -spec is_stop(Message :: term()) -> boolean().

@@ -110,7 +110,7 @@ fit(Profile, To, #{name := Name, child := Child, why := Why}) ->
     Fitted = Profile#{bytes_max := holt_transfer:bytes_max(Name, state_place(Why, To), Child)},
     MayBeLast = To =:= line andalso Why =/= evacuate,
     case MayBeLast andalso holt_nif:members(Name) =:= [{Name, node()}] of
-        true -> Fitted#{ask := false};
+        true -> maps:remove(postpones, Fitted#{ask := false});
         false when Why =:= rush -> maps:remove(probe, Fitted);
         false -> Fitted
     end.

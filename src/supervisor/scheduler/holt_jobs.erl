@@ -31,7 +31,10 @@
 
 -record(jobs, {
     name :: atom(),
-    lanes = holt_lanes:new() :: holt_lanes:lanes(),
+    lanes :: holt_lanes:lanes(),
+    turns :: holt_start_slots:turns(),
+    %% When to look again for starts that wait for a pool.
+    pools_due :: integer(),
     owners = #{} :: #{holt_lanes:key() => {pid(), Monitor :: reference()}},
     %% The accepted offers whose keepers have left, and until when their children are expected.
     arriving = #{} :: #{Id :: term() => holt_deadline:deadline()},
@@ -45,7 +48,13 @@
 
 -spec new(Name :: atom()) -> jobs().
 new(Name) ->
-    #jobs{name = Name}.
+    #{max_starts := Max} = holt_children:config(Name),
+    #jobs{
+        name = Name,
+        lanes = holt_lanes:new(Max),
+        turns = holt_start_slots:new(Max),
+        pools_due = holt_deadline:now_ms()
+    }.
 
 %%--------------------------------------------------------------------
 %% The jobs of this member's children
@@ -166,10 +175,17 @@ handle({enqueue, Key, Why, Ms}, Jobs) ->
     add(Key, Why, holt_deadline:now_ms() + Ms, Jobs);
 handle({done, Key, Outcome}, Jobs) ->
     done(Key, Outcome, Jobs);
-handle({start_waits, Id}, #jobs{lanes = Lanes} = Jobs) ->
-    Jobs#jobs{lanes = holt_lanes:set_aside({start, Id}, Lanes)};
+handle({start_waits, Id}, #jobs{lanes = Lanes, turns = Turns} = Jobs) ->
+    Aside = holt_lanes:set_aside({start, Id}, Lanes),
+    Jobs#jobs{lanes = Aside, turns = holt_start_slots:handle({waits, Id}, Turns)};
 handle({start_wanted, Id}, #jobs{lanes = Lanes} = Jobs) ->
     Jobs#jobs{lanes = holt_lanes:expedite({start, Id}, Lanes)};
+handle({turn, {wanted, Id} = Wanted}, #jobs{turns = Turns} = Jobs) ->
+    handle({start_wanted, Id}, Jobs#jobs{turns = holt_start_slots:handle(Wanted, Turns)});
+handle({turn, Message}, #jobs{turns = Turns} = Jobs) ->
+    Jobs#jobs{turns = holt_start_slots:handle(Message, Turns)};
+handle({turn, Ticket, process, _Keeper, _Reason}, Jobs) ->
+    handle({turn, {leave, Ticket}}, Jobs);
 handle({hung, Id}, #jobs{hung = Hung} = Jobs) ->
     Jobs#jobs{hung = Hung#{Id => []}};
 handle({evicted, Id}, Jobs) ->
@@ -211,8 +227,12 @@ owner_exited(Key, _Reason, Jobs) ->
     done(Key, ok, Jobs).
 
 -spec queue(holt_lanes:key(), holt_lanes:job(), Due :: now | integer(), jobs()) -> jobs().
-queue(Key, Job, Due, #jobs{lanes = Lanes} = Jobs) ->
-    Jobs#jobs{lanes = holt_lanes:add(Key, Job, Due, Lanes)}.
+queue({Kind, Id} = Key, Job, Due, #jobs{lanes = Lanes, turns = Turns} = Jobs) ->
+    Added = holt_lanes:add(Key, Job, Due, Lanes),
+    case Kind =:= start andalso holt_start_slots:is_exempt(Id, Turns) of
+        true -> Jobs#jobs{lanes = holt_lanes:expedite(Key, Added)};
+        false -> Jobs#jobs{lanes = Added}
+    end.
 
 -spec own(holt_lanes:key(), Owner :: pid(), jobs()) -> jobs().
 own(Key, Pid, #jobs{owners = Owners} = Jobs) ->
@@ -244,10 +264,12 @@ may_admit(_Message, _Jobs) ->
 
 %% @doc Admits all jobs that have room, unless their kind of lane is paused.
 -spec admit(mode(), IsPaused :: fun((Lane :: atom()) -> boolean()), jobs()) -> jobs().
-admit(Mode, IsPaused, #jobs{lanes = Lanes} = Jobs) ->
+admit(Mode, IsPaused, #jobs{name = Name, lanes = Lanes, turns = Turns} = Jobs) ->
     Now = holt_deadline:now_ms(),
-    Excused = holt_lanes:excuse(Now, fun(Key) -> lacks_cpu(Key, Jobs) end, Lanes),
-    admit(Mode, IsPaused, Now, Jobs#jobs{lanes = Excused}).
+    {Due, Relieved} = holt_pools:relieve(Name, Now, Jobs#jobs.pools_due, Lanes),
+    Excused = holt_lanes:excuse(Now, fun(Key) -> lacks_cpu(Key, Jobs) end, Relieved),
+    Paced = Jobs#jobs{lanes = Excused, turns = holt_start_slots:admit(Turns), pools_due = Due},
+    admit(Mode, IsPaused, Now, Paced).
 
 %% The message about a job's end may be waiting for this process.
 -spec lacks_cpu(holt_lanes:key(), jobs()) -> boolean().

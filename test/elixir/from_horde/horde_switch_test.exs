@@ -357,6 +357,17 @@ defmodule Holt.HordeSwitchTest do
     assert Test.call(a, Process, :whereis, [Hotel.Rooms]) == horde
   end
 
+  test "a child knows that it moves, in both directions" do
+    keys = for n <- 1..6, do: {:own, n}
+    %{nodes: nodes} = hotel = start(FromHorde, keys: keys, count: 2)
+    books = Enum.map(nodes, &Lab.book/1)
+    for book <- books, do: Test.call(node(book), Process, :register, [book, :movers])
+
+    hotel |> switch(:holt) |> switch(:horde)
+    answers = Enum.frequencies(Enum.flat_map(books, &Lab.notes/1))
+    assert answers == Map.new(keys, &{{&1, true}, 2})
+  end
+
   test "a child finds what its predecessor has saved in metadata" do
     keys = for n <- 1..60, do: {:saving, n}
     %{nodes: [a | _]} = hotel = start(FromHorde, keys: keys)

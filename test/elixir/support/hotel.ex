@@ -205,6 +205,7 @@ defmodule Hotel.Room do
     pause()
     Process.sleep(Application.get_env(:lab, :save_ms, 0))
     if match?({:saving, _}, key), do: Hotel.module(Registry).put_meta(Hotel.Names, key, moves + 1)
+    if book = Process.whereis(:movers), do: send(book, {key, Holt.moving?()})
     if counter = Process.whereis(:stops), do: send(counter, :stopped)
   end
 

@@ -60,6 +60,19 @@ slot_does_not_expire_test() ->
     ?assertEqual({active, 1}, holt_lanes:find({start, 1}, Later)),
     ?assertEqual([1], holt_lanes:overdue(3600000, Later)).
 
+starts_in_the_queue_of_a_pool_take_their_slots_away_test() ->
+    {Admitted, Full} = admit(0, parallel, add(start, start, 100, holt_lanes:new())),
+    Next = fun(IsQueued) ->
+        Done = fun({Key, _}, Lanes) -> holt_lanes:done(Key, ok, 50, Lanes) end,
+        Empty = lists:foldl(Done, holt_lanes:relieve(50, IsQueued, Full), Admitted),
+        length(element(1, admit(50, parallel, Empty)))
+    end,
+    Queues = [fun(_) -> false end, fun(Id) -> Id > 10 end, fun(_) -> true end],
+    ?assertEqual([32, 11, 4], lists:map(Next, Queues)).
+
+max_starts_bounds_the_children_that_stop_ahead_of_their_starts_test() ->
+    ?assertMatch({[_, _], _}, admit(0, parallel, add(offer, urgent, 100, holt_lanes:new(2)))).
+
 add(Kind, Class, Count, Lanes) ->
     Add = fun(Id, Acc) -> holt_lanes:add({Kind, Id}, {?STARTS, Class, Id}, now, Acc) end,
     lists:foldl(Add, Lanes, lists:seq(1, Count)).

@@ -147,7 +147,8 @@ observe({request, From, Request}, #world{waiters = Waiters, is_terminated = Was}
     IsEnd = Request =:= stop orelse Request =:= release,
     World#world{waiters = From ++ Waiters, is_terminated = Was orelse IsEnd};
 observe({exited, _, _}, #world{owed = Owed} = World) ->
-    World#world{is_alive = false, owed = maps:without([exit, answer, barrier], Owed)};
+    Left = maps:without([exit, answer, barrier, status, receipt], Owed),
+    World#world{is_alive = false, owed = Left};
 observe({answered, {resume, State}}, World) ->
     World#world{state = State};
 observe(_Event, World) ->
@@ -226,6 +227,16 @@ perform(mark_followers, #world{is_alive = true, is_closed = true} = World) ->
     owe(followers, [marked], World#world{is_watched = true});
 perform(barrier, #world{is_alive = true} = World) ->
     owe(barrier, [flushed], World);
+perform(watch_mailbox, #world{is_alive = true, is_closed = true} = World) ->
+    owe(task, [flushed, unread], World);
+perform(count_unread, World) ->
+    World;
+%% A machine is suspended only if nothing can call off the move any more.
+perform(Ask, #world{is_alive = true, life = Life} = World) when
+    Ask =:= copy_postponed; Ask =:= take_postponed
+->
+    dismissing = holt_lifecycle:phase(Life),
+    owe(status, [postponed_shown], World);
 perform({timer, infinity}, #world{owed = Owed} = World) ->
     World#world{owed = maps:remove(timer, Owed)};
 perform({patient_timer, Ms}, #world{is_closed = true} = World) ->
@@ -233,7 +244,8 @@ perform({patient_timer, Ms}, #world{is_closed = true} = World) ->
 perform({timer, _}, World) ->
     owe(timer, [timeout], World);
 perform({signal, Reason}, #world{is_alive = true} = World) ->
-    step({signalled, pick([traps, obeys])}, exits([Reason, normal], World));
+    Signalled = owe(receipt, [signal_reached], exits([Reason, normal], World)),
+    step({signalled, pick([traps, obeys])}, Signalled);
 perform(Stop, #world{is_alive = true} = World) when Stop =:= die; Stop =:= kill ->
     exits([killed, normal], World);
 perform({detach, _}, World) ->
@@ -261,6 +273,7 @@ profile() ->
         bytes_max := 100,
         otp := pick([true, false]),
         patient => pick([true, false]),
+        postpones => pick([true, false]),
         ask := Asked,
         die := pick([Asked =/= false, false])
     },
