@@ -185,6 +185,27 @@ defmodule Holt.LeaveTest do
     assert :shutdown_func in Lab.notes(book)
   end
 
+  for {sets, config} <- [adds: [shutdown_func: {Pod, :note_shutdown}], drops: []] do
+    if sets == :drops, do: @tag(:extended)
+
+    test "a stop after a hot upgrade that #{sets} the user's function moves the default instance" do
+      env = [kernel: [shutdown_func: {Pod, :note_shutdown}]]
+      env = if unquote(sets) == :drops, do: env, else: []
+      local = [DynamicSupervisor.child_spec(name: Lab.Local)]
+      %{nodes: [a, b], book: book} = cluster(2, children: local, env: env)
+      Lab.ready([a, b])
+      keys = Enum.to_list(1..20)
+      pids = Lab.register(a, keys, {Lab.Worker, :start_local})
+      assert Enum.any?(Map.values(pids), &(node(&1) == a))
+      assert Lab.tally(a, keys, {:add, :n}) == %{ok: 20}
+
+      :ok = Test.call(a, Pod, :upgrade_and_stop, [[kernel: unquote(config)]])
+      Lab.await(fn -> not Lab.running?(a) end)
+      assert Lab.tally(b, keys, :ops) == %{%{n: 1} => 20}
+      assert :shutdown_func in Lab.notes(book) == (unquote(sets) == :adds)
+    end
+  end
+
   @tag skip: System.otp_release() == "25" && "OTP 25 answers no call to a stopping controller"
   test "a stop without a signal refuses the calls of its workers to the application controller" do
     local = [DynamicSupervisor.child_spec(name: Lab.Local)]

@@ -42,6 +42,15 @@ defmodule Lab.Pod do
     release_all()
   end
 
+  @doc "Gives the kernel a new `sys.config`, as `install_release` does, and stops the node at once."
+  def upgrade_and_stop(config) do
+    {:ok, kernel} = :file.consult(:code.where_is_file(~c"kernel.app"))
+    before = :application_controller.prep_config_change()
+    :ok = :application_controller.change_application_data(kernel, config)
+    :ok = :application_controller.config_change(before)
+    :init.stop()
+  end
+
   @doc "A `shutdown_func` of the kernel."
   def note_shutdown(_reason), do: Stopping.note(:shutdown_func)
 end
