@@ -79,7 +79,9 @@ defmodule Holt.MixProject do
       mod: @properties[:mod],
       registered: @properties[:registered],
       env: @properties[:env],
-      extra_applications: @properties[:applications] -- [:kernel, :stdlib]
+      # Logger has to start first. The newest filter runs first, and holt's has to take a state out
+      # of a crash report before Logger's turns the report into text.
+      extra_applications: [:logger | @properties[:applications] -- [:kernel, :stdlib]]
     ]
   end
 

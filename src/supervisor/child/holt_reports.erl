@@ -1,7 +1,8 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @private
 %% @doc Logs what becomes of children, and emits their telemetry events.  Crashes and starts have
-%% the form of OTP's supervisor reports, which tools know, but without the start arguments.
+%% the form of OTP's supervisor reports, which tools know, but without the start arguments
+%% and the state.
 -module(holt_reports).
 
 -include("holt_if.hrl").
@@ -58,10 +59,19 @@ child(Name, Id, Step, Notes) ->
     ok.
 
 -spec redact(What, Name :: atom(), Id :: term()) -> What when What :: term().
-redact({Step, Reason}, Name, Id) when
-    Step =:= exited; Step =:= start_error; Step =:= stops; Step =:= bad_strategy
-->
-    {Step, holt_child_label:redact(Reason, Name, Id)};
+redact({Step, {bad_handoff_reply, Reply}}, _Name, _Id) ->
+    {Step, {bad_handoff_reply, holt_quotes:shape(Reply)}};
+redact({stops, {too_large, _Bytes, _Max}} = What, _Name, _Id) ->
+    What;
+redact({stops, Reason}, _Name, _Id) ->
+    %% The process has logged the rest of a crash on the request for its state.
+    {stops, holt_exit_reason:kind(Reason)};
+redact({exited, Reason}, Name, Id) ->
+    {exited, holt_child_label:redact(holt_state_quotes:in_exit(Reason), Name, Id)};
+redact({start_error, Reason}, Name, Id) ->
+    {start_error, holt_child_label:redact(holt_state_quotes:in_start(Reason), Name, Id)};
+redact({bad_strategy, Reason}, Name, Id) ->
+    {bad_strategy, holt_child_label:redact(Reason, Name, Id)};
 redact(What, _Name, _Id) ->
     What.
 
@@ -192,7 +202,7 @@ started(#{name := Name, debug := IsDebug} = Config, Id, Child, {started, Started
             ),
     ok;
 started(#{name := Name} = Config, Id, Child, Failed, Began) ->
-    Reason = holt_child_label:redact_for(Failed, Child, Config),
+    Reason = holt_child_label:redact_for(holt_state_quotes:in_start(Failed), Child, Config),
     Metadata = #{id => Id, kind => error, reason => Reason},
     emit(Name, [holt, child, start, exception], since(#{began => Began}), Metadata).
 
