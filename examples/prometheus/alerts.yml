@@ -81,6 +81,18 @@ groups:
             A handler of {{ $labels.name }} has run for {{ $value | humanizeDuration }}
           runbook: docs/guides/troubleshooting.md#handler-hung
 
+      - alert: HoltChildHung
+        expr: >-
+          holt_children_hung
+          and on (job, instance, name) holt_problems{kind="child_hung"}
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ $value }} children of {{ $labels.name }} hang in a callback on {{ $labels.instance }}
+          runbook: docs/guides/troubleshooting.md#child-hung
+
       - alert: HoltChildrenDown
         expr: >-
           sum by (job, name) (holt_children_down)

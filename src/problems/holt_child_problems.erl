@@ -3,7 +3,7 @@
 %% @doc Describes the problems of this node's supervisors and singletons.
 -module(holt_child_problems).
 
--export([find/1]).
+-export([find/1, hung/1]).
 
 %% One restart is over by then, and so is a new node's wait for its peers.
 -define(DOWN_MS, 2000).
@@ -52,6 +52,55 @@ down(Name, Children) ->
                 ending => ["supervisor ", Title, ": its children are no longer down on this node"]
             }
     end.
+
+-spec hung(UnixMs :: integer()) -> [holt_problems:finding()].
+hung(Now) ->
+    [
+        hung({Name, Pid}, Hung, Now, Count, Identity)
+     || {Name, {Count, Oldest}} <- maps:to_list(holt_hung_children:summary()),
+        {Pid, Hung} <- Oldest,
+        is_process_alive(Pid),
+        Identity <- identify({Name, Pid})
+    ].
+
+%% A supervisor may have stopped since the child was seen.
+-spec identify(holt_hung_children:child()) -> [{Subject :: term(), unicode:chardata()}].
+identify({Name, Pid}) ->
+    case holt_problem_text:owner(Name) of
+        {singleton, Id} ->
+            [{Id, ["singleton ", holt_error:show(Id, 10)]}];
+        {instance, Owner} ->
+            Supervisor = ["supervisor ", holt_error:show(Owner, 10)],
+            [
+                {{Owner, Id}, [Supervisor, ": its child ", holt_child_label:text(Name, Id)]}
+             || {ok, Id, _Keeper} <- [holt_keepers:child_of(Name, Pid)]
+            ]
+    end.
+
+-spec hung(Child, Hung, UnixMs :: integer(), OfInstance :: pos_integer(), Identity) ->
+    holt_problems:finding()
+when
+    Child :: holt_hung_children:child(),
+    Hung :: holt_hung_children:hung(),
+    Identity :: {Subject :: term(), unicode:chardata()}.
+hung({Name, Pid}, #{since := Since, messages := Messages} = Hung, Now, Count, {Subject, Title}) ->
+    #{
+        key => {child_hung, Pid},
+        kind => child_hung,
+        subject => Subject,
+        instance => Name,
+        after_ms => 0,
+        since => Since,
+        crowd => {child_hung, Name},
+        message => [
+            [Title, " has kept requests waiting in one callback for "],
+            holt_problem_text:duration(max(0, Now - Since)),
+            ["; messages in its mailbox: ", integer_to_list(Messages)],
+            [["; hung children of this supervisor: ", integer_to_list(Count)] || Count > 1],
+            ["; it is at", holt_problem_text:stack(map_get(stack, Hung))]
+        ],
+        ending => [Title, " is no longer in that callback"]
+    }.
 
 -spec no_quorum(Supervisors :: [atom()]) -> [holt_problems:finding()].
 no_quorum([]) ->

@@ -20,6 +20,7 @@ metrics() ->
         {entity_cast_age_ms, gauge, ms, <<"Age of the oldest cast that has not been applied">>},
         {entity_handler_age_ms, gauge, ms, <<"How long the longest running handler has run">>},
         {children_down, gauge, children, <<"Children and singletons in backoff or quarantine">>},
+        {children_hung, gauge, children, <<"Children and singletons that hang in a callback">>},
         {node_lost, gauge, boolean, <<"1 for each member's node that this one cannot reach">>},
         {clock_offset_ms, gauge, ms, <<"A connected node's clock minus the local clock">>}
     ].
@@ -71,8 +72,12 @@ ages(Types) ->
 
 -spec children(Instances :: [atom()], [holt_conditions:condition()]) -> [sample()].
 children(Names, Conditions) ->
-    Counts = count([Name || {{Name, _Id}, {down, _, _}} <- holt_crashes:list(Conditions)]),
-    [{children_down, #{name => Name}, maps:get(Name, Counts, 0)} || Name <- Names].
+    Down = count([Name || {{Name, _Id}, {down, _, _}} <- holt_crashes:list(Conditions)]),
+    Hung = maps:map(fun(_Name, {Count, _Oldest}) -> Count end, holt_hung_children:summary()),
+    [
+        {Metric, #{name => Name}, maps:get(Name, Counts, 0)}
+     || {Metric, Counts} <- [{children_down, Down}, {children_hung, Hung}], Name <- Names
+    ].
 
 %% A node cannot tell a netsplit from a crash.  The alert does, since both sides report a netsplit.
 -spec lost_nodes(Instances :: [atom()]) -> [sample()].

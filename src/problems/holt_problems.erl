@@ -30,6 +30,7 @@
     no_quorum,
     struct_mismatch,
     handler_hung,
+    child_hung,
     children_down,
     overloaded,
     alarms_late,
@@ -149,6 +150,7 @@ findings(Conditions, Now) ->
     Finders = [
         fun() -> holt_store_problems:find(Conditions) end,
         fun() -> holt_child_problems:find(Conditions) end,
+        fun() -> holt_child_problems:hung(Now) end,
         fun() -> holt_entity_problems:find(Conditions, Now) end,
         fun() -> holt_task_problems:find(Now) end,
         fun holt_clock_offsets:find/0

@@ -76,7 +76,7 @@ if_process(_Process, Invalid) -> Invalid.
 of_other_mode(#{id := Id, other_name := Other} = Config) ->
     case holt_singleton_mode:other_copy(Config) of
         none -> waiting(Id, undefined, not_started);
-        Pid -> #{id => Id, state => running, pid => Pid, member => {Other, node(Pid)}}
+        Pid -> running(Id, Other, Pid)
     end.
 
 -spec supervised(Sup :: atom(), Id :: term()) -> result().
@@ -93,7 +93,7 @@ leased(Registry, Id) ->
         {_, {invalid, Cause}} ->
             {invalid, Cause};
         {Pid, _} when is_pid(Pid) ->
-            #{id => Id, state => running, pid => Pid, member => {Registry, node(Pid)}};
+            running(Id, Registry, Pid);
         {_, Members} ->
             case lease_holders(Members, Id) of
                 [Holder | _] -> waiting(Id, Holder, lease_held);
@@ -106,6 +106,11 @@ lease_holders(Members, Id) ->
     Calls = [{Node, holt_singleton, token, [Id]} || {_, Node} <- Members],
     Answers = holt_remote:multicall(Calls, ?ASK_MS),
     [Member || {Member, {ok, {ok, _Token}}} <- lists:zip(Members, Answers)].
+
+-spec running(Id :: term(), Instance :: atom(), pid()) -> holt_singleton:explanation().
+running(Id, Name, Pid) ->
+    Explanation = #{id => Id, state => running, pid => Pid, member => {Name, node(Pid)}},
+    holt_child_explain:with_hang(Explanation).
 
 -spec waiting(Id :: term(), holt_nif:member() | undefined, Reason :: atom()) ->
     holt_singleton:explanation().

@@ -18,7 +18,7 @@ suite() ->
     [{timetrap, {minutes, 3}}].
 
 all() ->
-    [outage_has_two_lines, hung_handler_and_its_casts, backlog_of_alarms] ++
+    [outage_has_two_lines, hung_handler_and_its_casts, backlog_of_alarms, hung_children] ++
         holt_ct:extended([
             writes_that_fail_beside_good_checks,
             late_work_is_part_of_an_outage,
@@ -32,6 +32,7 @@ all() ->
             overload,
             crash_loops,
             restart_that_hangs,
+            crowd_of_hung_children_at_the_default_times,
             leased_start_fails_hangs_and_is_ignored,
             clock_is_set_while_idle,
             no_quorum,
@@ -300,6 +301,70 @@ start_crashing(Ms) ->
         broken -> {ok, spawn_link(fun() -> timer:sleep(Ms), exit({broken, secret}) end)};
         repaired -> gen_event:start_link()
     end.
+
+%% The children that are well begin first, so they have had the time to be listed too.
+hung_children(Config) ->
+    Child = fun(Id) -> #{id => Id, start => {holt_ct_stuck, start_link, [Id]}} end,
+    Singletons = [
+        holt_singleton:child_spec(#{child => Child(plain)}),
+        holt_singleton:child_spec(#{child => Child(leased), store => holt_ct_postgres:store(#{})})
+    ],
+    Sup = holt_supervisor:child_spec(#{name => sup}),
+    [A, B] = Nodes = start(2, [holt_store_check_SUITE:pool(Config), type(#{}), Sup | Singletons]),
+    [ok = call(Node, holt_ct_stuck, hurry_watcher, []) || Node <- Nodes],
+    Start = fun(Id) ->
+        {ok, Pid} = call(A, holt_supervisor, start_child, [sup, Child(Id)]),
+        {Id, Pid}
+    end,
+    Await = fun(Id) ->
+        {ok, Pid} = call(A, holt_singleton, await, [Id, ?WAIT_MS]),
+        {Id, Pid}
+    end,
+    Well = lists:map(Start, [same_casts, many_calls, loop, unasked, suspended]),
+    Supervised = lists:map(Start, [called, casts, retries, flooded]),
+    Stuck = Supervised ++ lists:map(Await, [plain, leased]),
+    [ok = call(node(Pid), holt_ct_stuck, occupy, [Id, Pid]) || {Id, Pid} <- Well ++ Stuck],
+
+    Problems = await_problems(lists:duplicate(6, child_hung), A),
+    ?assertEqual(
+        [leased, plain, {sup, called}, {sup, casts}, {sup, flooded}, {sup, retries}],
+        lists:sort([Subject || #{subject := Subject} <- Problems])
+    ),
+    [assert_text("in one callback for .*\n(?s).*holt_ct_stuck:", M) || #{message := M} <- Problems],
+    ?assertEqual(6, lists:sum(gauges(children_hung, A) ++ gauges(children_hung, B))),
+    alerts(['HoltChildHung'], Nodes, Config),
+    [
+        ?assertMatch(#{state := running, hung := #{function := {holt_ct_stuck, hang, 0}}}, Why)
+     || Node <- Nodes,
+        Of <- [[sup, called], [sup, casts], [plain, plain], [leased, leased]],
+        Why <- [call(Node, holt_supervisor, explain, Of)]
+    ],
+    [?assertNot(is_map_key(hung, call(B, holt_supervisor, explain, [sup, Id]))) || {Id, _} <- Well],
+    {_, Loop} = lists:keyfind(loop, 1, Well),
+    ?assertMatch({_, [{'$gen_cast', _}]}, call(node(Loop), erlang, process_info, [Loop, messages])),
+
+    [go = call(A, erlang, send, [Pid, go]) || {_, Pid} <- Stuck],
+    await_problems([], A),
+    ?assertNot(is_map_key(hung, call(A, holt_singleton, explain, [leased]))),
+    [Began, Ended] = lines(A, "its child called ") ++ lines(B, "its child called "),
+    assert_text("supervisor sup: its child called has kept requests waiting.*mailbox: 1;", Began),
+    assert_text("is no longer in that callback, after", Ended),
+    [ok = call(A, holt_supervisor, terminate_child, [sup, Id]) || {Id, _} <- Well].
+
+crowd_of_hung_children_at_the_default_times(_Config) ->
+    [A] = start(1, [type(#{}), holt_supervisor:child_spec(#{name => sup})]),
+    Hang = fun(Id) ->
+        Child = #{id => Id, start => {holt_ct_stuck, start_link, [called]}},
+        {ok, Pid} = call(A, holt_supervisor, start_child, [sup, Child]),
+        ok = call(A, holt_ct_stuck, occupy, [called, Pid])
+    end,
+    Began = os:system_time(millisecond),
+    lists:foreach(Hang, lists:seq(1, 15)),
+    await(fun() -> lists:sum(gauges(children_hung, A)) > 0 end),
+    ?assert(os:system_time(millisecond) - Began >= 20000),
+    await(fun() -> lists:sum(gauges(children_hung, A)) =:= 15 end),
+    await_problems(lists:duplicate(10, child_hung), A),
+    ?assertEqual(5, length(lines(A, "has kept requests waiting"))).
 
 restart_that_hangs(_Config) ->
     [A] = start(1, [type(#{}), holt_supervisor:child_spec(#{name => sup})]),
