@@ -104,7 +104,12 @@ defmodule Holt.FromHorde.Job do
     Record.delete(instance, key)
   end
 
-  defp ended(instance, key, _entry, _fate), do: Record.delete(instance, key)
+  defp ended(instance, key, _entry, :running), do: Record.delete(instance, key)
+
+  defp ended(instance, key, entry, _fate) do
+    if not Board.discarded?(instance, key), do: Witness.note_end(instance, key, entry)
+    Record.delete(instance, key)
+  end
 
   # The rest is in the child's crash report, and may hold its data.
   defp brief(reason) when tuple_size(reason) > 0, do: brief(elem(reason, 0))

@@ -12,13 +12,17 @@ defmodule Holt.FromHorde.Witness do
   # A restarted process is watched from the mover's next plan on. If the child has gone by then,
   # the exit of its predecessor counts.
   #
+  # A child that has ended may have been sent away by the `terminate/2` of a moved one, which no
+  # process can tell either. So the witness collects those of its node, and logs them at the end.
+  #
   # The witness never blocks, and it outlasts the mover in a stop. So it also withdraws that mover.
   use GenServer
 
-  alias Holt.FromHorde.{Board, Instance, Record, Side}
+  alias Holt.FromHorde.{Board, Instance, Record, Side, Switch}
 
   # The entry of a landed child may come later than the request to watch it.
   @keep_ms 10_000
+  @named_max 5
 
   @typedoc "`:unknown`: it had exited before it was watched."
   @type fate :: :running | :ended | :hit | :unknown | {:crashed, reason :: term()}
@@ -54,6 +58,11 @@ defmodule Holt.FromHorde.Witness do
   @spec fate(Instance.t(), pid() | nil) :: fate()
   def fate(instance, pid), do: GenServer.call(instance.witness, {:fate, pid}, :infinity)
 
+  @doc "Notes that the child of an entry has ended, and leaves the record for that reason."
+  @spec note_end(Instance.t(), Record.key(), Record.entry()) :: :ok
+  def note_end(instance, key, entry), do: GenServer.cast(instance.witness, {:ended, key, entry})
+
+  @doc "Logs the children that have ended, and forgets the switch."
   @spec clear(Instance.t()) :: :ok
   def clear(instance), do: GenServer.cast(instance.witness, :clear)
 
@@ -103,7 +112,7 @@ defmodule Holt.FromHorde.Witness do
   @impl true
   def init(instance) do
     Process.flag(:trap_exit, true)
-    {:ok, %{instance: instance, living: %{}, exited: %{}, spread_until: :infinity}}
+    {:ok, %{instance: instance, living: %{}, exited: %{}, ended: %{}, spread_until: :infinity}}
   end
 
   @impl true
@@ -122,9 +131,12 @@ defmodule Holt.FromHorde.Witness do
 
   def handle_cast({:spread_until, time}, state), do: {:noreply, %{state | spread_until: time}}
 
+  def handle_cast({:ended, key, entry}, state), do: {:noreply, add_ended(state, key, entry)}
+
   def handle_cast(:clear, state) do
+    log_ended(state)
     for {_pid, watched} <- state.living, do: Process.demonitor(watched.monitor, [:flush])
-    {:noreply, %{state | living: %{}, exited: %{}, spread_until: :infinity}}
+    {:noreply, %{state | living: %{}, exited: %{}, ended: %{}, spread_until: :infinity}}
   end
 
   @impl true
@@ -159,7 +171,7 @@ defmodule Holt.FromHorde.Witness do
         # The mover may have taken the exit for a hit. And holt confirms both of two concurrent
         # stops, so a job may be about to start the child.
         Board.discard(state.instance, key)
-        {:reply, :ok, exited(state, pid, key, :ended)}
+        {:reply, :ok, exited(%{state | ended: Map.delete(state.ended, pid)}, pid, key, :ended)}
     end
   end
 
@@ -174,22 +186,48 @@ defmodule Holt.FromHorde.Witness do
 
   # The mover would see the end too, but the node may be lost before its next plan.
   defp exited(state, pid, key, fate) do
-    if fate == :ended and match?(%{phase: :runs, pid: ^pid}, Record.get(state.instance, key)),
-      do: Record.delete(state.instance, key)
+    state =
+      case fate == :ended && Record.get(state.instance, key) do
+        %{phase: :runs, pid: ^pid} = entry ->
+          Record.delete(state.instance, key)
+          add_ended(state, key, entry)
+
+        _stays ->
+          state
+      end
 
     exit = %{key: key, fate: fate, at: now()}
     %{state | living: Map.delete(state.living, pid), exited: Map.put(state.exited, pid, exit)}
   end
 
+  # A child in backoff has no process.
+  defp add_ended(state, key, entry),
+    do: put_in(state.ended[entry.pid || key], Switch.describe(entry))
+
+  defp log_ended(%{ended: ended}) when ended == %{}, do: :ok
+
+  defp log_ended(%{instance: instance, ended: ended}) do
+    names = ended |> Map.values() |> Enum.sort() |> Enum.take(@named_max) |> Enum.join(", ")
+
+    Switch.log(
+      :warning,
+      "#{inspect(instance.name)}: children of this node have ended during the switch, and are " <>
+        "not restarted: #{map_size(ended)}, such as #{names}. If the terminate/2 of a moved " <>
+        "child has ended them, start them again, and let it check Holt.moving?/0"
+    )
+  end
+
   # Horde stops next, and its peers may fail over a child that has just moved. They take that for a
   # copy only once this node's mover is gone, and the node stays connected for a while.
   @impl true
-  def terminate(:shutdown, %{instance: instance}) do
+  def terminate(:shutdown, %{instance: instance} = state) do
+    log_ended(state)
+
     if Board.choice(instance) != nil or Record.open?(instance),
       do: Side.attempt(:ok, fn -> Board.withdraw_mover(instance) end)
   end
 
-  def terminate(_crash, _state), do: :ok
+  def terminate(_crash, state), do: log_ended(state)
 
   defp spreading?(state), do: now() < state.spread_until
   defp now, do: System.monotonic_time(:millisecond)

@@ -120,7 +120,33 @@ defmodule Holt.HordeSwitchTest do
     :ok = Test.call(a, :sys, :resume, [Hotel.Rooms.FromHorde.Stopper])
 
     switch(%{hotel | keys: keys -- [own: 1, own: 2, own: 3, temporary: 1]}, :holt)
-    refute logged?(books, "{:temporary, 1}")
+    refute logged?(books, "the temporary child")
+    assert logged?(books, "not restarted: 3, such as {:own, 2}")
+  end
+
+  for to <- [:holt, :horde] do
+    test "a warning counts and names the children that have ended in a switch to #{to}" do
+      guests = for n <- 1..8, do: {:own, n}
+      %{nodes: [a]} = hotel = start(FromHorde, count: 1, keys: [own: 9, own: 10] ++ guests)
+      books = record_logs([a])
+      if unquote(to) == :horde, do: switch(hotel, :holt)
+      refute logged?(books, "have ended")
+
+      # A child that cannot start keeps the switch open.
+      Lab.set(a, :broken, own: 10)
+      assert {:error, {:unfinished, _}} = try_switch(a, to: unquote(to), timeout: 0)
+      await(fn -> match?(%{left: 1, cannot_start: [_]}, status(hotel)) end)
+      pids = Map.new(Lab.alive([a]))
+      for guest <- guests, do: :ok = Test.call(a, GenServer, :stop, [pids[guest]])
+      terminated = [Hotel.Rooms, pids[{:own, 9}]]
+      :ok = Test.call(a, FromHorde.DynamicSupervisor, :terminate_child, terminated)
+      Lab.set(a, :broken, [])
+
+      switch(%{hotel | keys: [own: 10]}, unquote(to))
+      assert [{:log, _, text}] = Enum.filter(Lab.notes(hd(books)), &(elem(&1, 2) =~ "have ended"))
+      assert text =~ "Hotel.Rooms: children of this node have ended during the switch"
+      assert text =~ "not restarted: 8, such as {:own, 1} (Hotel.Room.start_link/1), {:own, 2}"
+    end
   end
 
   test "the log names a temporary child that crashes while its move waits" do
