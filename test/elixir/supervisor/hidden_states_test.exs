@@ -42,12 +42,7 @@ defmodule Holt.HiddenStatesTest do
     book = record(nodes)
     {:ok, pid} = Test.call(a, GenServer, :start, [Keeping, :no_clause])
     {:ok, _} = Test.call(a, Task, :start, [GenServer, :call, [pid, {:holt, :begin_handoff}]])
-
-    crashes = fn ->
-      for {:event, _, {_, %{label: {:proc_lib, _}}}} <- Lab.notes(book), do: :crash
-    end
-
-    Lab.await(fn -> crashes.() == [:crash, :crash] end)
+    Lab.await(fn -> length(Lab.logs(book, "terminating")) == 2 end)
     assert leaks(Lab.notes(book)) == []
   end
 
