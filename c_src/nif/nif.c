@@ -121,6 +121,7 @@ static ErlNifFunc functions[] = {
   { "child_note_drop", 2, nif_child_note_drop, 0 },
   { "child_drop", 2, nif_child_drop, 0 },
   { "child_was_dropped", 3, nif_child_was_dropped, 0 },
+  { "child_add", 4, nif_child_add, 0 },
   { "child_pass", 5, nif_child_pass, 0 },
   { "child_give", 3, nif_child_give, 0 },
   { "child_get", 2, nif_child_get, 0 },

@@ -18,6 +18,7 @@ ERL_NIF_TERM nif_child_displaced(ErlNifEnv *env, int argc,
                                  const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_child_renew(ErlNifEnv *env, int argc,
                              const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_child_add(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_child_pass(ErlNifEnv *env, int argc,
                             const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_child_give(ErlNifEnv *env, int argc,

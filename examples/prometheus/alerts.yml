@@ -105,6 +105,17 @@ groups:
             Children of {{ $labels.name }} keep crashing or cannot start; {{ $value }} are down
           runbook: docs/guides/troubleshooting.md#children-down
 
+      - alert: HoltListFailed
+        expr: >-
+          holt_problems{kind="list_failed"} > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The function that lists the children of {{ $labels.name }} fails
+          runbook: docs/guides/troubleshooting.md#list-failed
+
       - alert: HoltOverloaded
         expr: >-
           holt_problems{kind="overloaded"} > 0

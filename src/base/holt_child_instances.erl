@@ -10,12 +10,12 @@
 
 -export([new_table/0, set_aside/1, opening/2, include/2, closed/1, list/1]).
 
--define(ROLES, [written, naming, keeping, supervising]).
+-define(ROLES, [written, naming, keeping, supervising, listing]).
 
 %% `written': a child may write to it or read from it.  `naming': a child may have a name or a group
 %% in it.  `keeping': a supervisor that has had a keeper on this node.  `supervising': any
-%% supervisor, also one that is set aside.
--type role() :: written | naming | keeping | supervising.
+%% supervisor, also one that is set aside.  `listing': one whose children a function lists.
+-type role() :: written | naming | keeping | supervising | listing.
 
 %% @doc Creates the table for the calling process.  An instance may have outlived the application.
 -spec new_table() -> ok.

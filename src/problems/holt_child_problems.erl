@@ -20,6 +20,7 @@ find(Conditions) ->
     Groups = maps:groups_from_list(fun({Name, _}) -> Name end, fun({_, One}) -> One end, Failing),
     Running = maps:filter(fun(Name, _) -> is_list(holt_nif:members(Name)) end, Groups),
     maps:values(maps:map(fun down/2, Running)) ++
+        [list_failed(Name, Kind) || {{list_failed, Name}, Kind} <- Conditions] ++
         no_quorum([Name || {{no_quorum, Name}, _} <- Conditions]).
 
 -spec down(Instance :: atom(), [{holt_crashes:crashes(), term()}, ...]) -> holt_problems:finding().
@@ -100,6 +101,23 @@ hung({Name, Pid}, #{since := Since, messages := Messages} = Hung, Now, Count, {S
             ["; it is at", holt_problem_text:stack(map_get(stack, Hung))]
         ],
         ending => [Title, " is no longer in that callback"]
+    }.
+
+-spec list_failed(Supervisor :: atom(), ErrorKind :: atom()) -> holt_problems:finding().
+list_failed(Name, Kind) ->
+    Function = holt_child_label:source(holt_children:config(Name)),
+    Title = ["supervisor ", holt_error:show(Name, 10), ": "],
+    #{
+        key => {list_failed, Name},
+        kind => list_failed,
+        subject => Name,
+        instance => Name,
+        after_ms => 0,
+        message => [
+            [Title, "its children stay as they are, because ", Function, " has failed"],
+            [" (", holt_error:name(Kind), "); call it in a shell to see the whole error"]
+        ],
+        ending => [Title, Function, " no longer fails on this node"]
     }.
 
 -spec no_quorum(Supervisors :: [atom()]) -> [holt_problems:finding()].

@@ -31,6 +31,7 @@
     struct_mismatch,
     handler_hung,
     child_hung,
+    list_failed,
     children_down,
     overloaded,
     alarms_late,

@@ -56,6 +56,8 @@ text({restarting, Name}) ->
     [holt_log:instance(Name), " is restarting"];
 text({admitting_voter, Name}) ->
     [holt_log:instance(Name), " is still giving a new member its vote"];
+text({awaiting_children, Name}) ->
+    [holt_log:instance(Name), " has yet to read the list of its children, or to start them"];
 text({not_synchronized, Name, Nodes}) ->
     Names = lists:join(", ", lists:map(fun atom_to_list/1, Nodes)),
     [holt_log:instance(Name), " is not synchronized with ", Names];

@@ -7,7 +7,7 @@
 %% process has exited, and while the keeper is in a start function.
 -module(holt_child_label).
 
--export([own/0, remember/1, names/2, text/2, text/3, redact/3, redact_for/3]).
+-export([own/0, remember/1, names/2, text/2, source/1, text/3, redact/3, redact_for/3]).
 
 -export_type([name/0]).
 
@@ -66,6 +66,11 @@ text(Names, Module, Function) ->
         [] -> Start;
         Keys -> [lists:join(", ", Keys), " (", Start, ")"]
     end.
+
+%% @doc Names the function that lists a supervisor's children, without its arguments.
+-spec source(holt_children:config()) -> unicode:chardata().
+source(#{source := {Module, Function, Arguments}}) ->
+    [text([], Module, Function), $/, integer_to_list(length(Arguments))].
 
 %% @doc Hides a child's start arguments in the reason of its exit or of its failed start.
 -spec redact(Reason :: term(), Supervisor :: atom(), Id :: term()) -> term().

@@ -9,7 +9,8 @@
 -include_lib("kernel/include/logger.hrl").
 
 -export([child/4, starting/2, started/5, failover/3, unaware/4, cannot_run/2, quorum/2, queue/2]).
--export([not_asked/4, blamed/2, stop_timed_out/2, log/4, new_counters/0, metrics/0, samples/1]).
+-export([not_asked/4, blamed/2, stop_timed_out/2, log/4, write/4]).
+-export([new_counters/0, metrics/0, samples/1]).
 
 -define(COUNTERS, #{
     [holt, child, start, stop] => {1, child_starts, <<"Child processes started on this node">>},
@@ -330,6 +331,7 @@ log(Level, Name, Text, Terms) ->
 show(Terms) ->
     [holt_error:show(Term, 30) || Term <- Terms].
 
+%% @doc Does the same with terms that are text already.
 -spec write(logger:level(), Name :: atom(), string(), [unicode:chardata()]) -> ok.
 write(Level, Name, Text, Shown) ->
     Owners = [Registry || #{names := #{registry := Registry}} <- [holt_children:config(Name)]],
