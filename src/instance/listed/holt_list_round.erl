@@ -15,8 +15,9 @@
 %% on, but leaves its place to the next.
 -define(ORDERS_MAX, 32).
 -define(ORDER_MS, 5000).
-%% The children that one line of the log names.
+%% The children that one line of the log names, and the time to get their names.
 -define(LINE_MAX, 50).
+-define(LABELS_MS, 500).
 -define(FOREVER_MS, 16#ffffffff).
 
 -type config() :: holt_children:config().
@@ -185,9 +186,28 @@ log_lines(_Name, _What, []) ->
     ok;
 log_lines(Name, What, Ids) ->
     Line = lists:sublist(Ids, ?LINE_MAX),
-    Labels = lists:join("; ", [holt_child_label:text(Name, Id) || Id <- Line]),
+    Labels = lists:join("; ", labels(Name, Line)),
     ok = holt_reports:write(notice, Name, "it ~ts: ~ts", [What, Labels]),
     log_lines(Name, What, lists:nthtail(length(Line), Ids)).
+
+%% Only its own node knows the names of a child with a generated id.
+-spec labels(Name :: atom(), Ids :: [term()]) -> [unicode:chardata()].
+labels(Name, Ids) ->
+    Calls = [{owner(Name, Id), holt_child_label, text, [Name, Id]} || Id <- Ids],
+    Label = fun
+        (_Id, {ok, Text}) -> Text;
+        (Id, {error, _}) -> holt_child_label:text(Name, Id)
+    end,
+    lists:zipwith(Label, Ids, holt_remote:multicall(Calls, ?LABELS_MS)).
+
+-spec owner(Name :: atom(), Id :: term()) -> node().
+owner(Name, Id) ->
+    case holt_nif:child_get(Name, Id) of
+        {present, _, {Name, Node}, _, _, _, _} ->
+            hd([Node || holt_heartbeat:state(Node) =:= alive] ++ [node()]);
+        _OwnOrGone ->
+            node()
+    end.
 
 %%--------------------------------------------------------------------
 %% New children

@@ -283,18 +283,23 @@ crash_loops(Config) ->
         type(#{}),
         holt_supervisor:child_spec(#{name => quick, children => [Child(N, 0) || N <- [1, 2, 3]]}),
         holt_supervisor:child_spec(#{name => slow, children => [Child(1, 2500)]}),
+        holt_supervisor:child_spec(#{name => listed, children => {?MODULE, list, []}}),
         holt_singleton:child_spec(#{child => Child(plain, 0)}),
         holt_singleton:child_spec(#{child => Child(leased, 0), store => Store})
     ]),
-    Problems = await_problems(lists:duplicate(4, children_down), A),
+    [_ | Problems] = await_problems([list_failed | lists:duplicate(4, children_down)], A),
     ?assertEqual([leased, plain, quick, slow], lists:sort([S || #{subject := S} <- Problems])),
     [assert_text("cannot start \\(broken\\)", Message) || #{message := Message} <- Problems],
     await(fun() -> lists:sum(gauges(children_down, A)) =:= 5 end),
-    alerts(['HoltChildrenDown'], [A], Config),
+    alerts(['HoltChildrenDown', 'HoltListFailed'], [A], Config),
     ok = call(A, persistent_term, put, [?MODULE, repaired]),
     await_problems([], A),
     ?assertEqual([0], lists:usort(gauges(children_down, A))),
     ?assertEqual(4, length(lines(A, "no longer down"))).
+
+list() ->
+    repaired = persistent_term:get(?MODULE),
+    [].
 
 start_crashing(Ms) ->
     case persistent_term:get(?MODULE, broken) of
