@@ -23,6 +23,8 @@
 -define(RECORD_MS, 500).
 %% The members that join so soon after a cold start get their share.
 -define(SPREAD_MS, 60000).
+%% The children that were on their way to an earlier member have arrived by then, and move on.
+-define(IN_FLIGHT_MS, 5000).
 
 -type config() :: holt_children:config().
 
@@ -77,6 +79,9 @@ rest(Deadline, #reader{root = Root} = Reader) ->
             rest(Soon, Reader#reader{again_ms = ?AGAIN_MS});
         look ->
             rest(holt_deadline:new(0), Reader);
+        {balance, Members} ->
+            ok = balance(Members),
+            rest(Deadline, Reader);
         {'DOWN', Root, process, _, _} ->
             ok;
         _Static ->
@@ -254,6 +259,12 @@ spread(#reader{config = #{name := Name}, spread = {Deadline, Served}} = Reader) 
         {_, []} ->
             Reader;
         {_, _Joined} ->
-            _ = [holt_send:post(holt_children:at(Taker), balance, [noconnect]) || Taker <- Takers],
+            ok = balance(Takers),
+            _ = erlang:send_after(?IN_FLIGHT_MS, self(), {balance, Served}),
             Reader#reader{spread = {Deadline, Takers}}
     end.
+
+-spec balance([holt_nif:member()]) -> ok.
+balance(Members) ->
+    _ = [holt_send:post(holt_children:at(Member), balance, [noconnect]) || Member <- Members],
+    ok.
