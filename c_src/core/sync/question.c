@@ -27,9 +27,8 @@ has_hasty_member(const struct holt_replica *replica, uint64_t now_ms)
 static bool
 may_hold(const struct holt_replica *replica, uint64_t now_ms)
 {
-  return !holt_mutant(UNHELD) &&
-         (replica->quorum_bond == HOLT_BOND_NONE ||
-          !has_hasty_member(replica, now_ms));
+  return !holt_mutant(UNHELD) && (replica->quorum_bond == HOLT_BOND_NONE ||
+                                  !has_hasty_member(replica, now_ms));
 }
 
 void

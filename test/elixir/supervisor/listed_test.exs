@@ -124,7 +124,7 @@ defmodule Holt.ListedTest do
   end
 
   @tag :extended
-  test "a node without its quorum is ready and reads nothing, and neither does one that only calls" do
+  test "a node that lacks its quorum, or only calls, is ready and reads nothing" do
     table = Feeds.new(rows(1..10))
     %{nodes: [a]} = cluster = start(1, tree(table, distribution: {:static_quorum, 2}))
     await_ready(a)

@@ -8,7 +8,7 @@
  *   - any other failover waits for probe_ms, and then comes;
  *   - with a quorum, no child of a lone node runs on both sides.  That holds if
  *     connections close one by one, and if only one side is refused.  Beside
- *     hasty members, or in a larger minority whose members vouch for the others,
+ *     hasty members, or in a larger minority whose members vouch for others,
  *     it does so for as long as it takes to notice a loss and to stop. */
 #include <inttypes.h>
 #include <stdio.h>
