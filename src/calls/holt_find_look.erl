@@ -35,7 +35,8 @@
     records :: [holt_nif:child()],
     is_open :: boolean(),
     is_stopping :: boolean(),
-    has_ended :: boolean()
+    has_ended :: boolean(),
+    is_cut_off :: boolean()
 }).
 
 -opaque glance() :: #glance{}.
@@ -77,7 +78,8 @@ glance(#find{sup = Sup, target = Target} = Find) ->
         records = Records,
         is_open = is_pid(Holder) andalso holt_gate:is_open(Holder),
         is_stopping = is_stopping(Find),
-        has_ended = Records =/= [] andalso holt_arrival:has_ended(Sup)
+        has_ended = Records =/= [] andalso holt_arrival:has_ended(Sup),
+        is_cut_off = Records =/= [] andalso holt_arrival:is_cut_off(Sup)
     }.
 
 -spec is_stopping(#find{}) -> boolean().
@@ -134,10 +136,17 @@ look_at_process(Pid, Ms, #find{sup = Sup} = Find) ->
     end.
 
 -spec look_at_closed(pid(), #find{}) -> standing().
-look_at_closed(Pid, Find) ->
+look_at_closed(Pid, #find{sup = Sup} = Find) ->
     case holt_gate:is_leaving(Pid) andalso is_stopping(Find) of
         true -> {ok, Pid};
-        false -> {wait, holt_gate:topics(Pid)}
+        false -> wait_for(holt_gate:topics(Pid), Sup)
+    end.
+
+-spec wait_for([holt_wait:topic()], Supervisor :: atom()) -> standing().
+wait_for(Topics, Sup) ->
+    case holt_arrival:is_cut_off(Sup) of
+        true -> {error, no_quorum};
+        false -> {wait, Topics}
     end.
 
 -spec describe(pid()) -> holt_remote:answer().
@@ -240,6 +249,6 @@ look_at_child(Sup, Id) ->
         _Coming ->
             case holt_arrival:has_ended(Sup) of
                 true -> {error, no_node_available};
-                false -> {wait, [holt_reservations:topic(Sup, Id), {Sup, members}]}
+                false -> wait_for([holt_reservations:topic(Sup, Id), {Sup, members}], Sup)
             end
     end.

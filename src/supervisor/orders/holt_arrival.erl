@@ -5,7 +5,7 @@
 -module(holt_arrival).
 
 -export([process/2, process/1, phase/1, is_moving/1, is_possible/1, has_ended/1, starter/2]).
--export([has_ended_for_good/2, local_phase/1, is_unsettled/3]).
+-export([has_ended_for_good/2, local_phase/1, is_unsettled/3, is_cut_off/1]).
 
 -type phase() :: {running, pid()} | moving | unplaced | lost | down.
 
@@ -121,6 +121,15 @@ is_responsive(Node) ->
 -spec is_possible(Name :: atom()) -> boolean().
 is_possible(Name) ->
     holt_nif:children_quorate(Name) =:= true andalso holt_placement:takers(Name) =/= [].
+
+%% @doc Returns whether the caller must not wait for a child of a supervisor that lacks its quorum.
+%% It belongs to such a child itself, and has to stop before the majority replaces that.
+-spec is_cut_off(Name :: atom()) -> boolean().
+is_cut_off(Name) ->
+    case holt_nif:children_quorate(Name) =:= false andalso holt_lineage:child_of(self()) of
+        #{supervisor := Own} -> holt_nif:children_quorate(Own) =:= false;
+        _QuorateOrNoChild -> false
+    end.
 
 %% @doc Returns whether the last member is stopping, so that no child will start again.  A
 %% replica that has closed shows no members, so that is ruled out after the look at them.

@@ -109,17 +109,25 @@ defmodule Holt.LostConnectionTest do
     %{nodes: nodes} = Lab.cluster(3, children: [registry, :holt_supervisor.child_spec(options)])
     [cut | others] = Lab.ready(nodes, [Lab.Names, Lab.Dynamic])
     started = for n <- 1..30, do: {n, elem(Test.call(cut, Deploy, :start, [{:via, n}]), 1)}
-    {[{_, caller} | _], [{callee, _} | _]} = Enum.split_with(started, &on_node?(elem(&1, 1), cut))
-
+    {own, [{callee, _} | _]} = Enum.split_with(started, &on_node?(elem(&1, 1), cut))
     book = Lab.book(cut)
-    call = [book, Holt, :call, [Deploy.via(callee), :ops, 600_000]]
-    request = {GenServer, :call, [caller, {:apply, Lab, :note, call}, :infinity]}
-    Test.call(cut, Connections, :at_nodedown, [hd(others), [request], Lab.book(cut)])
-    Test.call(cut, :sys, :replace_state, [caller, &Connections.trap_exits/1])
-    :ok = Test.partition([cut], others)
+    via = Deploy.via(callee)
+    start = {Lab.Dynamic, %{id: 1, start: {Lab.Worker, :start_link, [[name: via]]}}}
 
+    calls = [
+      [book, Holt, :call, [via, :ops, 600_000]],
+      [book, Holt, :call, [via, :ops, [start: start, timeout: 600_000]]]
+    ]
+
+    for {call, {_, caller}} <- Enum.zip(calls, own) do
+      request = {GenServer, :call, [caller, {:apply, Lab, :note, call}, :infinity]}
+      Test.call(cut, Connections, :at_nodedown, [hd(others), [request], Lab.book(cut)])
+      Test.call(cut, :sys, :replace_state, [caller, &Connections.trap_exits/1])
+    end
+
+    :ok = Test.partition([cut], others)
     Lab.await(fn -> Lab.alive([cut]) == [] and length(Lab.alive(others)) == 30 end)
-    assert [{:result, _Failure}] = Lab.notes(book)
+    assert [{:result, {:exit, _}}, {:result, {:exit, _}}] = Lab.notes(book)
   end
 
   test "a gate waits for a node that is in question, and stays closed there after a reset" do
