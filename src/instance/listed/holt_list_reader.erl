@@ -229,8 +229,25 @@ await_first_tries(#reader{config = #{name := Name}} = Reader) ->
     Deadline = holt_deadline:new(?FIRST_TRIES_MS),
     Ids = holt_child:fold(Name, fun(Id, _Owner, _Value, Acc) -> [Id | Acc] end, []),
     _ = [await_first_try(Name, Id, Deadline) || is_list(Ids), Id <- Ids],
+    _ = is_list(Ids) andalso retry(Name, Ids, Deadline),
     _ = holt_replica:barrier(Name, holt_heartbeat:late_ms()),
     set_phase(warm, Reader).
+
+%% A child may have failed only because it has called one that had yet to start.  So those that are
+%% down skip their backoff for as long as others have come up.
+-spec retry(Name :: atom(), Tried :: [term()], holt_deadline:deadline()) -> ok.
+retry(Name, Tried, Deadline) ->
+    Down = [Id || Id <- Tried, is_down(holt_nif:child_get(Name, Id))],
+    Restart = fun() -> holt_list_round:give_all(Name, [{Id, restart} || Id <- Down]) end,
+    HasHope = Down =/= [] andalso length(Down) < length(Tried),
+    case HasHope andalso holt_deadline:within(Restart, holt_deadline:left(Deadline)) of
+        {ok, ok} -> retry(Name, Down, Deadline);
+        _DoneOrLate -> ok
+    end.
+
+-spec is_down(holt_nif:child() | none | holt_nif:invalid()) -> boolean().
+is_down({_, _, _, _, _, _, _} = Record) -> holt_arrival:local_phase(Record) =:= down;
+is_down(_Ended) -> false.
 
 -spec await_first_try(Name :: atom(), Id :: term(), holt_deadline:deadline()) -> ok.
 await_first_try(Name, Id, Deadline) ->

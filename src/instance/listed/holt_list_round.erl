@@ -6,7 +6,7 @@
 %% child as one that has moved there.  Two readers write the same id for the same child.
 -module(holt_list_round).
 
--export([start/3, result/1]).
+-export([start/3, result/1, give_all/2]).
 
 -export_type([result/0]).
 
@@ -155,11 +155,17 @@ parse(Spec, Listed, Config) ->
 -spec give([holt_list_plan:order()], listed(), config()) -> ok.
 give(Orders, Listed, #{name := Name} = Config) ->
     Function = holt_child_label:source(Config),
-    ok = log_each(Name, ["stops children that ", Function, " does not list"], stop, Orders),
-    ok = log_each(Name, ["restarts children that ", Function, " has changed"], replace, Orders),
-    Addressed = [{Id, order(Do, Record, Listed)} || {Do, #{id := Id} = Record} <- Orders],
+    Stopped = [Record || {stop, Record} <- Orders],
+    Changed = [Record || {replace, Record} <- Orders],
+    ok = log(["stops children that ", Function, " does not list"], Stopped, Config),
+    ok = log(["restarts children that ", Function, " has changed"], Changed, Config),
+    give_all(Name, [{Id, order(Do, Record, Listed)} || {Do, #{id := Id} = Record} <- Orders]).
+
+%% @doc Has the orders carried out, a few at a time.
+-spec give_all(Name :: atom(), [{Id :: term(), holt_orders:order()}]) -> ok.
+give_all(Name, Orders) ->
     Place = fun({Id, _Order}) -> erlang:phash2(Id, ?ORDERS_MAX) end,
-    Queues = maps:values(maps:groups_from_list(Place, Addressed)),
+    Queues = maps:values(maps:groups_from_list(Place, Orders)),
     _ = holt_parallel:map(fun(Queue) -> give_each(Name, Queue) end, Queues, ?FOREVER_MS),
     ok.
 
@@ -177,28 +183,25 @@ give_each(Name, Queue) ->
     end,
     lists:foreach(Give, Queue).
 
--spec log_each(Name :: atom(), unicode:chardata(), stop | replace, [holt_list_plan:order()]) -> ok.
-log_each(Name, What, Do, Orders) ->
-    log_lines(Name, What, [Id || {Its, #{id := Id}} <- Orders, Its =:= Do]).
-
--spec log_lines(Name :: atom(), What :: unicode:chardata(), Ids :: [term()]) -> ok.
-log_lines(_Name, _What, []) ->
+-spec log(What :: unicode:chardata(), [holt_list_plan:record()], config()) -> ok.
+log(_What, [], _Config) ->
     ok;
-log_lines(Name, What, Ids) ->
-    Line = lists:sublist(Ids, ?LINE_MAX),
-    Labels = lists:join("; ", labels(Name, Line)),
+log(What, Records, #{name := Name} = Config) ->
+    Line = lists:sublist(Records, ?LINE_MAX),
+    Labels = lists:join("; ", labels(Line, Config)),
     ok = holt_reports:write(notice, Name, "it ~ts: ~ts", [What, Labels]),
-    log_lines(Name, What, lists:nthtail(length(Line), Ids)).
+    log(What, lists:nthtail(length(Line), Records), Config).
 
-%% Only its own node knows the names of a child with a generated id.
--spec labels(Name :: atom(), Ids :: [term()]) -> [unicode:chardata()].
-labels(Name, Ids) ->
-    Calls = [{owner(Name, Id), holt_child_label, text, [Name, Id]} || Id <- Ids],
-    Label = fun
-        (_Id, {ok, Text}) -> Text;
-        (Id, {error, _}) -> holt_child_label:text(Name, Id)
+%% Only its own node knows the names of a child with a generated id.  Its arguments may be secret.
+-spec labels([holt_list_plan:record()], config()) -> [unicode:chardata()].
+labels(Records, #{ids := unique}) ->
+    [holt_error:show(Id, 30) || #{id := Id} <- Records];
+labels(Records, #{name := Name}) ->
+    Calls = [{owner(Name, Id), holt_child_label, names, [Name, Id]} || #{id := Id} <- Records],
+    Label = fun(#{key := {Module, Function, _}}, Answer) ->
+        holt_child_label:text([One || {ok, Names} <- [Answer], One <- Names], Module, Function)
     end,
-    lists:zipwith(Label, Ids, holt_remote:multicall(Calls, ?LABELS_MS)).
+    lists:zipwith(Label, Records, holt_remote:multicall(Calls, ?LABELS_MS)).
 
 -spec owner(Name :: atom(), Id :: term()) -> node().
 owner(Name, Id) ->

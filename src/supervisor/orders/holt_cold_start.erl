@@ -7,9 +7,12 @@
 %% request for any unknown name waits.
 -module(holt_cold_start).
 
--export([is_pending/1, is_under_way/1, holds_requests/0, topic/0]).
+-export([is_pending/1, is_under_way/1, holds/1, topic/0]).
 %% For the processes that read the list
 -export([begin_with/1, phase/1, set_phase/2, note_reading/1]).
+
+%% A keeper that is busy for longer is running a start function.
+-define(KEEPER_MS, 1000).
 
 -type config() :: holt_children:config().
 
@@ -36,21 +39,34 @@ quorate_phase(Name) ->
             warm
     end.
 
-%% @doc Returns whether a request of this process waits for an unknown name.
--spec holds_requests() -> boolean().
-holds_requests() ->
+%% @doc Returns whether a request of this process waits for an unknown name.  Messages wait in a
+%% queue, and so hold up no start.
+-spec holds(call | messages) -> boolean().
+holds(Form) ->
     case lists:filter(fun is_under_way/1, holt_child_instances:list(listing)) of
         [] -> false;
-        Names -> not lists:any(fun waits_for_caller/1, Names)
+        Names -> Form =:= messages orelse not lists:any(fun waits_for_caller/1, Names)
     end.
 
 -spec waits_for_caller(Name :: atom()) -> boolean().
 waits_for_caller(Name) ->
     Reading = holt_keepers:fact(holt_children:config(Name), {?MODULE, reading}),
-    case {holt_lineage:child_of(self()), get('$ancestors')} of
-        {#{supervisor := Name, role := starting}, _} -> true;
-        {_, [_ | _] = Ancestors} -> lists:member(Reading, Ancestors);
-        {_, _} -> Reading =:= self()
+    Ancestors = [Pid || [_ | _] = Pids <- [get('$ancestors')], Pid <- Pids],
+    lists:member(Reading, [self() | Ancestors]) orelse
+        holt_deadline:poll(fun() -> is_starting(Name) end, holt_deadline:new(?KEEPER_MS), true).
+
+%% A process goes on to `handle_continue' before its keeper has read that `init' has returned.  A
+%% keeper that waits for a message has read all that the caller has sent it.
+-spec is_starting(Name :: atom()) -> boolean() | again.
+is_starting(Name) ->
+    case holt_lineage:child_of(self()) of
+        #{supervisor := Name, role := starting, keeper := Keeper} = Child ->
+            case Keeper =:= self() orelse process_info(Keeper, status) =:= {status, waiting} of
+                true -> holt_lineage:child_of(self()) =:= Child;
+                false -> again
+            end;
+        _ ->
+            false
     end.
 
 %% @doc Returns the topic that changes with any supervisor's phase.

@@ -67,6 +67,23 @@ defmodule Holt.ListedTest do
     Lab.await(fn -> Test.call(b, Feeds, :url, [4]) == "cast" end)
   end
 
+  test "children that use each other at their start all answer once the node is ready" do
+    %{nodes: [a]} = Lab.cluster(1, children: [Holt.Registry.child_spec(name: Lab.Names)])
+    book = Lab.book(a)
+    Lab.record_logs(a, Lab.book(a))
+    chain = for id <- 1..200, do: {id, if(id > 150, do: "a", else: {:needs, id + 50})}
+    asking = for id <- 201..300, do: {id, {:asks, book, id + 200}}
+    casting = for id <- 301..400, do: {id, {:casts, id + 200}}
+    table = Feeds.new(chain ++ asking ++ casting ++ rows(401..600))
+    :ok = Test.call(a, Lab.Boot, :start, [[sup(table)]])
+
+    await_ready(a)
+    assert length(running([a])) == 600
+    Lab.await(fn -> length(Lab.notes(book)) == 100 end)
+    assert Enum.uniq(for {:answer, _, answer} <- Lab.notes(book), do: answer) == ["a"]
+    for id <- 501..600, do: Lab.await(fn -> Test.call(a, Feeds, :url, [id]) == "cast" end)
+  end
+
   test "a function that fails changes nothing, is a problem, and delays only a cold start" do
     table = Feeds.new({:apply, :erlang, :error, [{:no_database, "secret"}]})
     %{nodes: [a]} = start(1, tree(table))

@@ -69,12 +69,18 @@ defmodule Lab.Feeds do
       :broken -> exit(:broken)
       {:held, book} -> send(book, {:starting, self()}) && receive(do: (:go -> :ok))
       {:calls, book, id} -> send(book, Lab.attempt(Lab.Feeds, :url, [id]))
+      {:needs, id} -> url(id)
+      {:casts, id} -> Holt.cast(via(id), {:url, "cast"})
       _ -> :ok
     end
 
     Process.put(Lab.Feeds, row)
-    {:ok, url}
+    {:ok, url, {:continue, url}}
   end
+
+  @impl true
+  def handle_continue({:asks, book, id}, url), do: ask(book, id) && {:noreply, url}
+  def handle_continue(_url, url), do: {:noreply, url}
 
   @impl true
   def handle_call(:url, _from, url), do: {:reply, url, url}
