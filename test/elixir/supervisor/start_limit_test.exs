@@ -51,6 +51,14 @@ defmodule Holt.StartLimitTest do
     assert Enum.uniq(replies) == [{:result, %{}}]
   end
 
+  test "so is one that find_or_start begins" do
+    %{nodes: [a]} = Test.start_cluster(1, children: [spec(max_starts: 1)])
+    book = Lab.book(a)
+    find = [book, Holt.Supervisor, :find_or_start, [:games, worker(:inner, []), 20_000]]
+    start_all(a, [worker(:outer, in_init: {Lab, :note, find})])
+    assert [{:result, {:ok, _}}] = Lab.notes(book)
+  end
+
   test "max_starts is checked" do
     assert_raise ArgumentError,
                  ~r/max_starts must be an integer from 1 on or infinity, not 0/,
