@@ -37,6 +37,17 @@ defmodule Holt.MailInMoveTest do
     assert Lab.logs(book, "unread") == [b]
   end
 
+  test "late in a node's stop, a plain process is no longer waited for", %{b: b, book: book} do
+    loop = start(b, %{id: :loop, start: {Moving, :start_loop, [book, :loop]}})
+    send_all(loop, for(n <- 1..400, do: {:job, n}))
+    began = Test.call(b, :holt_deadline, :now_ms, []) - 22_000
+    :ok = Test.call(b, :holt_node_facts, :put, [:holt_node_stop, began])
+    result = Test.call(b, :holt_mailbox, :work_off, [[loop]])
+    :ok = Test.call(b, :holt_node_facts, :forget, [:holt_node_stop, began])
+    :ok = Test.call(b, :holt_supervisor, :terminate_child, [:games, :loop])
+    assert result == :unread
+  end
+
   test "the successor gets postponed casts once, and ahead of later ones", context do
     %{a: a, b: b, book: book} = context
     via = {:via, Holt.Registry, {Lab.Names, :plain}}
