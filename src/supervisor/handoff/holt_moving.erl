@@ -18,7 +18,20 @@
 -spec is_moving() -> boolean().
 is_moving() ->
     Lineage = parents(self(), ?DEPTH_MAX) ++ ancestors(),
-    lists:any(fun is_marked/1, Lineage) andalso not lists:any(fun holt_marks:is_loser/1, Lineage).
+    IsStopped = lists:any(fun is_marked/1, Lineage) orelse has_lost_quorum(),
+    IsStopped andalso not lists:any(fun holt_marks:is_loser/1, Lineage).
+
+%% A call may fail for that reason, and end the child before its keeper has marked it.
+-spec has_lost_quorum() -> boolean().
+has_lost_quorum() ->
+    Supervisors = holt_child_instances:list(keeping),
+    CutOff = [Name || Name <- Supervisors, holt_nif:children_quorate(Name) =:= false],
+    case CutOff =/= [] andalso holt_lineage:child_of(self()) of
+        #{supervisor := Name, id := Id} ->
+            lists:member(Name, CutOff) andalso runs_again(Name, Id, abandoned);
+        _ ->
+            false
+    end.
 
 %% A keeper is spawned by a caller, but does not belong to it.  A process that has exited shows no
 %% parent, but it was marked if a link has brought it the exit of a moving child.

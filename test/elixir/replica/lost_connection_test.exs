@@ -120,14 +120,14 @@ defmodule Holt.LostConnectionTest do
     ]
 
     for {call, {_, caller}} <- Enum.zip(calls, own) do
-      request = {GenServer, :call, [caller, {:apply, Lab, :note, call}, :infinity]}
+      request = {GenServer, :call, [caller, {:apply, Connections, :note_call, call}, :infinity]}
       Test.call(cut, Connections, :at_nodedown, [hd(others), [request], Lab.book(cut)])
       Test.call(cut, :sys, :replace_state, [caller, &Connections.trap_exits/1])
     end
 
     :ok = Test.partition([cut], others)
     Lab.await(fn -> Lab.alive([cut]) == [] and length(Lab.alive(others)) == 30 end)
-    assert [{:result, {:exit, _}}, {:result, {:exit, _}}] = Lab.notes(book)
+    assert [{{:exit, _}, :moving}, {{:exit, _}, :moving}] = Lab.notes(book)
   end
 
   test "a gate waits for a node that is in question, and stays closed there after a reset" do

@@ -67,6 +67,9 @@ defmodule Lab.Connections do
   @doc "For `in_init`: sends a book the process, and waits for `:go`."
   def hold(book), do: send(book, self()) && receive(do: (:go -> :ok))
 
+  @doc "Sends a book the result of a call, and whether the calling child is moving afterwards."
+  def note_call(book, m, f, a), do: send(book, {Lab.attempt(m, f, a), Holt.moving?() && :moving})
+
   def trap_exits(state), do: tap(state, fn _ -> Process.flag(:trap_exit, true) end)
 
   @doc "Starts a process that never reads its messages."
