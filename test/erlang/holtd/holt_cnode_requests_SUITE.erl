@@ -468,7 +468,8 @@ a_full_lane_refuses_for_a_child_that_is_down(#{nodes := [A | _] = Nodes} = World
     ?assertMatch({ok, 1, _}, run(C, call, ?R, healthy, 1)),
     bring_up(Nodes, full),
     ?assertEqual({exited, Call, noproc}, next(C)),
-    holt_ct:await_equal(17, fun() -> length(log(A, full)) end),
+    %% The log has 16 MiB, and so stays on its node.
+    holt_ct:await(A, fun() -> length(holt:call(holt_ct_program:via(?R, full), log)) =:= 17 end),
     ?OK = run(C, cast, ?R, full, 1).
 
 a_full_lane_waits_for_a_slow_move(#{nodes := [A, B] = Nodes} = World, C) ->
