@@ -129,9 +129,14 @@ is_expected(Node) ->
 %% Unlike net_kernel:connect_node/1, a monitor connects only if `dist_auto_connect' allows it.
 -spec connect(node()) -> boolean().
 connect(Node) ->
-    Monitor = monitor(process, {holt_no_such_process, Node}),
-    receive
-        {'DOWN', Monitor, process, _, Reason} -> Reason =/= noconnection
+    try monitor(process, {holt_no_such_process, Node}) of
+        Monitor ->
+            receive
+                {'DOWN', Monitor, process, _, Reason} -> Reason =/= noconnection
+            end
+    catch
+        %% This node has stopped its distribution.
+        error:badarg -> false
     end.
 
 %%--------------------------------------------------------------------

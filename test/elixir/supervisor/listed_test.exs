@@ -10,8 +10,11 @@ defmodule Holt.ListedTest do
   @release :holt_ct_release.previous()
 
   test "the children follow the table, and return after all nodes were killed" do
-    table = Feeds.new(rows(1..30))
+    table = Feeds.new([])
     %{nodes: [a, b] = nodes} = cluster = start(2, tree(table))
+    Lab.ready(nodes, [@sup])
+    for node <- nodes, do: await_ready(node)
+    Feeds.write(table, rows(1..30))
     before = await_rows(nodes, rows(1..30))
     books = for node <- nodes, do: record_notices(node)
 
