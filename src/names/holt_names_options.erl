@@ -35,7 +35,8 @@ parse(Options) ->
         Given = holt_node_filter:with_default_deny(checked(holt_options:merge(Options, #{}))),
         ToCheck = maps:with(?FIXED ++ holt_validator:names(table()), Given),
         Own = maps:remove(conflict_exit, checked(holt_validator:validate(ToCheck, table()))),
-        OfSupervisor = maps:with(holt_child_options:names(), Given),
+        %% Without the option `children' there is nothing to poll.
+        OfSupervisor = maps:with(holt_child_options:names() -- [poll_ms], Given),
         OfRegistry = maps:without(?OF_SCOPE ++ maps:keys(Own) ++ maps:keys(OfSupervisor), Given),
         Registry = checked(holt_options:parse(OfRegistry)),
         Common = maps:without(?OF_REGISTRY, OfRegistry),

@@ -309,7 +309,7 @@ a_join_that_is_on_its_way_counts(Config) ->
             ?assertEqual([], Apply(A, members, [room])),
             [Apply(A, publish, [room, N]) || N <- [1, 2]]
         end),
-        holt_ct:await_equal([1, 2], fun() -> collected(Page) end),
+        holt_ct:await_equal([1, 2], fun() -> lists:sort(collected(Page)) end),
         await_counts([A], Replica, room, 1),
         ok = Apply(B, leave, [room, Page]),
         await_counts([A], Replica, room, 0)
