@@ -36,9 +36,13 @@ stops(Setup, Rounds) ->
     bench_rows:title("stops", "from SIGTERM until the node has exited, beside a second member"),
     Few = min(Rounds, ?ROUNDS_MAX),
     _ = [slow_terminate_row(Setup, Few, Count) || Count <- [1000 | bench_rows:if_full([8000])]],
-    Leaves = bench_rows:rounds(Few, [terminate, kill], fun(How) -> idle_leave(Setup, How) end),
+    Leaves = bench_rows:rounds(Few, [terminate, kill, previous], fun
+        (previous) -> idle_leave(bench_nodes:previous(Setup), terminate);
+        (How) -> idle_leave(Setup, How)
+    end),
     Idle = "30k idle via-named children run again",
-    bench_rows:row(Idle, time, terminate, [{kill, "after SIGKILL"}], #{}, Leaves),
+    Others = [{kill, "after SIGKILL"}, {previous, "previous release"}],
+    bench_rows:row(Idle, time, terminate, Others, #{previous => 1.15}, Leaves),
     limit_row("refused starts under way", 5000, Few, fun() -> refused_starts(Setup) end).
 
 -spec neighbours(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
