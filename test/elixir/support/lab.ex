@@ -165,7 +165,12 @@ defmodule Lab do
   def cast(key, op, instance), do: Holt.Names.cast(instance, key, {:add, op})
 
   @doc "A process that keeps the messages which it is sent."
-  def book(node), do: Test.call(node, :erlang, :spawn, [Process, :sleep, [:infinity]])
+  def book(node) do
+    # A process that loads a module has the code server's reply in its mailbox for a moment.
+    {:module, _} = Test.call(node, :code, :ensure_loaded, [Process])
+    Test.call(node, :erlang, :spawn, [Process, :sleep, [:infinity]])
+  end
+
   def notes(book), do: elem(Test.call(node(book), Process, :info, [book, :messages]), 1)
 
   @doc "Sends a node's warnings and errors to a book, instead of the console."

@@ -295,6 +295,8 @@ stopped_and_started_under_load(Config) ->
         lists:foreach(fun holt_ct:exit_of/1, lists:append(Killed))
     end,
     describe(Reg),
+    %% The first look for hung children loads it, two seconds after the application's start.
+    {module, _} = code:ensure_loaded(holt_singleton_sup),
     Run(?ROUNDS_WARM),
     Before = pause_and_measure(Workers, [Holder]),
     Run(Rounds),
