@@ -201,7 +201,8 @@ a_local_name_and_a_group_follow_a_cast(#{nodes := [A | _]} = World, C) ->
     Pid = start(World, A, member),
     true = call(A, erlang, register, [member, Pid]),
     ok = call(A, holt_names, join, [named, room, Pid]),
-    holt_ct:wait_until(fun() -> element(3, run(C, publish, named, room, 0)) =:= 1 end),
+    ok = call(A, holt_replica, barrier, [holt_parts:name(named, groups), ?WAIT_MS]),
+    ?assertMatch({ok, _, 1}, run(C, publish, named, room, 0)),
     holt_ct:await_equal([0], fun() -> log(A, member) end),
     Ways = [{send, null, {member, A}}, {publish, named, room}],
     Play = fun({F, Instance, To}, Log) ->
