@@ -5,6 +5,9 @@ defmodule Holt.Entity.Constant do
   #
   # A wrong "no" only makes the user give `:save_init`. A wrong "yes" loses states. So anything
   # that is not listed here counts as varying, also a call of the module's own functions.
+  #
+  # The expansion depends on the release: `elem/2` becomes `:erlang.element/2` before Elixir 1.20,
+  # and a regular expression becomes a call on OTP 28. So the list has each form.
 
   @forms ~w({} %{} % <<>> __block__ = ^ | -> <- when case cond for with fn)a
 
@@ -14,19 +17,22 @@ defmodule Holt.Entity.Constant do
     :erlang => ~w(andalso orelse error min max)a,
     :gb_sets => ~w(new empty from_list)a,
     :gb_trees => ~w(empty)a,
+    :lists => ~w(member)a,
     :maps => ~w(new from_list merge put)a,
     :orddict => ~w(new from_list)a,
     :ordsets => ~w(new from_list)a,
     :queue => ~w(new from_list)a,
+    :re => ~w(import)a,
     :sets => ~w(new from_list)a,
     :timer => ~w(seconds minutes hours)a,
     Decimal => ~w(new)a,
-    Kernel => ~w(struct struct!)a,
+    Kernel => ~w(elem is_map_key struct struct!)a,
     Keyword => ~w(new)a,
     List => ~w(duplicate)a,
     Map => ~w(new merge put)a,
     MapSet => ~w(new)a,
     Range => ~w(new)a,
+    Regex => ~w(compile!)a,
     String.Chars => ~w(to_string)a
   }
 

@@ -21,9 +21,11 @@ defmodule Holt.RequiredOptionsTest do
           "%{id: id, items: MapSet.new(), queue: :queue.new(), by: Map.new(), at: ~D[2024-01-01]}",
           "[%#{inspect(Line)}{count: 2 * @size}, struct(#{inspect(Line)}) | [1..3]]",
           ~S|if(is_map(id) and id.kind in [:a, :b], do: "to #{id.name}", else: <<0::size(8)>>)|,
-          "for(n <- 1..@size, into: %{}, do: {n, max(elem(id, 0) || 0, :timer.hours(1))})"
+          "for(n <- 1..@size, into: %{}, do: {n, max(elem(id, 0) || 0, :timer.hours(1))})",
+          "{is_map_key(id, :a), id not in [1, 2], id in @kinds, ~r/a/}"
         ] do
-      type = define("@size 3\ndef init(id), do: {:ok, {id, @size, #{body}}}")
+      attributes = "@size 3\n@kinds [:a, :b]\n"
+      type = define("#{attributes}def init(id), do: {:ok, {id, @size, @kinds, #{body}}}")
       start_supervised!({type, store: Holt.Store.Map})
     end
   end
