@@ -43,6 +43,9 @@ all() ->
         backup_is_a_snapshot,
         new_files_are_private,
         deleted_state_is_overwritten,
+        deleted_state_goes_after_a_kill,
+        deleted_state_goes_beside_another_program,
+        only_a_local_disk_is_looked_at_directly,
         release_creates_no_file_by_a_relative_path,
         wrong_use_is_explained,
         foreign_lock_is_an_outage,
@@ -516,18 +519,61 @@ new_files_are_private(Config) ->
     Modes = [Mode || File <- Files, {ok, #file_info{mode = Mode}} <- [file:read_file_info(File)]],
     ?assertEqual([8#100600, 8#100600, 8#100600], Modes).
 
-%% Another program reads the files, since a read in this one would drop SQLite's locks.
 deleted_state_is_overwritten(Config) ->
     Path = new_path(Config),
     holt_ct_local:start(#{store => store(Path)}),
-    Has = fun(Text) ->
-        os:cmd(unicode:characters_to_list(["grep -l ", Text, " \"", Path, "\"*"])) =/= ""
-    end,
+    erase_one_of_two(Path),
+    await_erasure(Path).
+
+deleted_state_goes_after_a_kill(Config) ->
+    Path = new_path(Config),
+    #{nodes := [Node]} = holt_test:start_cluster(1, #{}),
+    start_on(Node, Path),
+    holt_test:call(Node, fun() ->
+        erase_one_of_two(Path),
+        #{names := #{write := Writer}} = handle(Path),
+        sys:suspend(Writer)
+    end),
+    ok = holt_test:kill(Node),
+    holt_ct_local:start(#{store => store(Path)}),
+    await_erasure(Path).
+
+%% The program keeps the log from going when holt closes the file.
+deleted_state_goes_beside_another_program(Config) ->
+    Path = new_path(Config),
+    holt_ct_local:start(#{store => store(Path)}),
+    1 = call(a, {add, n}),
+    Shell = hold(Path, "SELECT 1 FROM holt_store WHERE 0;"),
+    erase_one_of_two(Path),
+    stop(),
+    await_erasure(Path),
+    port_close(Shell).
+
+erase_one_of_two(Path) ->
     [ok = call(Id, {set, n, binary:copy(Id, 3000)}) || Id <- [<<"ERASED">>, <<"STAYING">>]],
-    ?assert(Has("ERASEDERASED")),
-    ok = holt_entity:delete(?E, <<"ERASED">>),
-    wait_until(fun() -> not Has("ERASEDERASED") end, ?WAIT_MS),
-    ?assert(Has("STAYINGSTAYING")).
+    ?assert(files_have(Path, "ERASEDERASED")),
+    ok = holt_entity:delete(?E, <<"ERASED">>).
+
+await_erasure(Path) ->
+    wait_until(fun() -> not files_have(Path, "ERASEDERASED") end, ?WAIT_MS),
+    ?assert(files_have(Path, "STAYINGSTAYING")).
+
+%% Another program reads the files, since a read in this one would drop SQLite's locks.
+files_have(Path, Text) ->
+    os:cmd(unicode:characters_to_list(["grep -l ", Text, " \"", Path, "\"*"])) =/= "".
+
+%% /proc stands for a file system that is not known to be local.
+only_a_local_disk_is_looked_at_directly(Config) ->
+    Path = fixture(Config),
+    Direct = holt_nif:file_identity(Path, local),
+    {ok, #file_info{major_device = Device, inode = Inode}} = file:read_file_info(Path),
+    ?assertEqual({Device, Inode}, Direct),
+    ?assertEqual(Direct, holt_nif:file_identity(Path, other)),
+    ?assertEqual(missing, holt_nif:file_identity(<<Path/binary, "-none">>, local)),
+    ?assertEqual(unknown, holt_nif:file_identity(<<Path/binary, "/below">>, other)),
+    ?assertEqual(unknown, holt_nif:file_identity(binary:copy(<<"/a">>, 5000), local)),
+    ?assertEqual(local, holt_sqlite_mounts:disk([<<"/">>])),
+    ?assertEqual(other, holt_sqlite_mounts:disk([<<"/">>, <<"/proc/self">>])).
 
 release_creates_no_file_by_a_relative_path(Config) ->
     Path = unicode:characters_to_list(new_path(Config)),
