@@ -73,6 +73,7 @@ section(previous, Setup, Rounds) -> bench_children:previous(Setup, Rounds);
 section(names, Setup, Rounds) -> bench_registered:section(Setup, Rounds);
 section(moves, Setup, Rounds) -> bench_moves:section(Setup, Rounds);
 section(listing, Setup, Rounds) -> bench_listing:section(Setup, Rounds);
+section(first_call, Setup, Rounds) -> bench_first_call:section(Setup, Rounds);
 section(by_via, Setup, Rounds) -> bench_by_via:section(Setup, Rounds);
 section(lifecycle, Setup, Rounds) -> bench_lifecycle:section(Setup, Rounds);
 section(casts, Setup, Rounds) -> bench_casts:section(Setup, Rounds);

@@ -50,7 +50,9 @@
 -type contender() ::
     holt | otp | elixir | horde | swarm
     %% These start a bench_worker: one that names itself, has no name, or is named by the library.
-    | {named, holt | horde} | {unnamed, holt} | {registered, holt | swarm}.
+    | {named, holt | horde} | {unnamed, holt} | {registered, holt | swarm}
+    %% These are for bench_first_call.
+    | {start, holt} | {find, holt | horde | swarm}.
 
 %%--------------------------------------------------------------------
 %% On the conductor
