@@ -1,12 +1,12 @@
 %% SPDX-License-Identifier: Apache-2.0
 %% @doc Groups beside those of `pg'.  How long does it take to join and to leave a
-%% large one, and until all members on three nodes have a message?
+%% large one, to monitor it, and until all members on three nodes have a message?
 -module(bench_groups).
 
 %% On the conductor
 -export([section/2]).
 %% On a node
--export([start/1, join_leave/3, publish/2, await/1]).
+-export([start/1, join_leave/3, monitor_demonitor/4, publish/2, await/1]).
 
 -export_type([contender/0]).
 
@@ -23,6 +23,8 @@
 -define(MEMBERS, 9999).
 %% Members of a group, and how often somebody joins and leaves it.
 -define(GROUPS, [{10, 20000}, {1000, 5000}, {100000, 100}]).
+%% Members of a group, its other monitors, and how often a process monitors and demonitors it.
+-define(MONITORED, [{1000, 1, 2000}, {1000, 0, 500}, {10, 0, 10000}]).
 
 %%--------------------------------------------------------------------
 %% On the conductor
@@ -42,7 +44,8 @@ section(Setup, Rounds) ->
                 bench_rows:row(What, time, holt, Beside, Goals, Each)
             end,
             ?GROUPS
-        )
+        ),
+        lists:foreach(fun(Load) -> monitors(A, Load, Contenders, Beside, Rounds) end, ?MONITORED)
     end),
     bench_nodes:with(Setup, ["a", "b", "c"], [pg], fun(Nodes, Contenders, _) ->
         [ok = bench_nodes:call(Node, ?MODULE, start, [?MEMBERS div 3]) || Node <- Nodes],
@@ -63,6 +66,23 @@ section(Setup, Rounds) ->
          || {What, Key} <- [{"the call", call}, {"until all have it", all}]
         ]
     end).
+
+-spec monitors(bench_nodes:bench_node(), Load, [contender()], [bench_rows:other()], Rounds) ->
+    ok
+when
+    Load :: {Members :: pos_integer(), Others :: 0..1, Times :: pos_integer()},
+    Rounds :: pos_integer().
+monitors(Node, {Members, Others, Times}, Contenders, Beside, Rounds) ->
+    Each = bench_rows:rounds(Rounds, Contenders, fun(Contender) ->
+        bench_nodes:call(Node, ?MODULE, monitor_demonitor, [Contender, Members, Others, Times])
+    end),
+    {Which, Goals} =
+        case Others of
+            0 -> {"only", #{}};
+            1 -> {"second", #{pg => 10}}
+        end,
+    What = io_lib:format("~s monitor and demonitor, ~b members", [Which, Members]),
+    bench_rows:row(What, time, holt, Beside, Goals, Each).
 
 %%--------------------------------------------------------------------
 %% On a node
@@ -100,17 +120,40 @@ await(Members) ->
 %% @doc Nanoseconds for joining a group of so many members and leaving it again, on average.
 -spec join_leave(contender(), Members :: pos_integer(), Times :: pos_integer()) -> float().
 join_leave(Contender, Members, Times) ->
+    in_group(Contender, Members, fun() -> again(Contender, self(), Times) end) / Times.
+
+%% @doc Nanoseconds for a monitor and its demonitor beside so many other monitors, on average.
+-spec monitor_demonitor(contender(), Members, Others :: non_neg_integer(), Times) -> float() when
+    Members :: pos_integer(), Times :: pos_integer().
+monitor_demonitor(Contender, Members, Others, Times) ->
+    {Module, Scope} =
+        case Contender of
+            holt -> {holt_group, bench_groups};
+            pg -> {pg, ?SIZES_PG}
+        end,
+    Monitor = fun(_) -> element(1, Module:monitor(Scope, ?SIZES)) end,
+    Demonitor = fun(Ref) -> ok = Module:demonitor(Scope, Ref) end,
+    Run = fun() ->
+        Refs = lists:map(Monitor, lists:seq(1, Others)),
+        lists:foreach(fun(N) -> Demonitor(Monitor(N)) end, lists:seq(1, Times)),
+        lists:foreach(Demonitor, Refs)
+    end,
+    in_group(Contender, Members, Run) / Times.
+
+%% Returns the nanoseconds that a function takes while the group has so many members.
+-spec in_group(contender(), Members :: pos_integer(), fun(() -> ok)) -> integer().
+in_group(Contender, Members, Run) ->
     Pids = [spawn(fun member/0) || _ <- lists:seq(1, Members)],
     %% To leave a large group takes pg longer than all that is measured: it ends with its scope.
     {ok, Pg} = pg:start(?SIZES_PG),
     ok = join(Contender, ?SIZES, Pids),
     Start = bench_names:now_ns(),
-    ok = again(Contender, self(), Times),
+    ok = Run(),
     End = bench_names:now_ns(),
     ok = gen_server:stop(Pg),
     [exit(Pid, kill) || Pid <- Pids],
     ok = await_empty(),
-    (End - Start) / Times.
+    End - Start.
 
 again(_Contender, _Pid, 0) ->
     ok;
