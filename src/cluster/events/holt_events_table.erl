@@ -7,6 +7,7 @@
 %% ```
 %%   {{Name, Ref},      {Pid, Kind, Filter, HasMissed}}         a subscription
 %%   {{Name, position}, {Epoch, Next, clean | dirty}}           what has been told
+%%   {{Name, {monitor, Ref}}, Pid}                              a group's monitor, and its notifier
 %% '''
 %%
 %% There is a position while somebody is told of an instance or waits for one of its names.  It
@@ -15,6 +16,7 @@
 -module(holt_events_table).
 
 -export([new/0, tid/0, read/1, find/2, insert/1, delete/2, forget/1, has_position/1]).
+-export([add_monitors/2, find_monitor/2]).
 
 -export_type([row/0, position/0, subscription/0]).
 
@@ -23,7 +25,10 @@
 -type position() :: {Epoch :: non_neg_integer(), Next :: non_neg_integer(), clean | dirty}.
 -type subscription() ::
     {pid(), holt_subscribers:kind(), holt_events:filter(), HasMissed :: boolean()}.
--type row() :: {{Name :: atom(), position}, position()} | {{atom(), reference()}, subscription()}.
+-type row() ::
+    {{Name :: atom(), position}, position()}
+    | {{Name :: atom(), reference()}, subscription()}
+    | {{Name :: atom(), {monitor, reference()}}, pid()}.
 
 %% @doc Make the table; it belongs to the calling process.
 -spec new() -> ok.
@@ -60,10 +65,23 @@ insert(Rows) ->
     _ = in_table(fun() -> ets:insert(?TABLE, Rows) end, true),
     ok.
 
--spec delete(Name :: atom(), reference() | position) -> ok.
+-spec delete(Name :: atom(), reference() | position | {monitor, reference()}) -> ok.
 delete(Name, What) ->
     _ = in_table(fun() -> ets:delete(?TABLE, {Name, What}) end, true),
     ok.
+
+%% @doc Notes that the calling process serves these monitors of a group.
+-spec add_monitors(Name :: atom(), [reference()]) -> ok.
+add_monitors(Name, Refs) ->
+    insert([{{Name, {monitor, Ref}}, self()} || Ref <- Refs]).
+
+%% @doc Returns the process that serves a monitor.
+-spec find_monitor(Name :: atom(), reference()) -> {ok, pid()} | none.
+find_monitor(Name, Ref) ->
+    case in_table(fun() -> ets:lookup(?TABLE, {Name, {monitor, Ref}}) end, []) of
+        [{_, Pid}] -> {ok, Pid};
+        [] -> none
+    end.
 
 %% @doc Nobody is told of this instance any more.
 -spec forget(Name :: atom()) -> ok.

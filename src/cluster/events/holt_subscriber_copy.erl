@@ -15,7 +15,7 @@
 %% twice, so while the copy is ahead, only the replica can tell whether a known row counts again.
 -module(holt_subscriber_copy).
 
--export([new/2, changes/2, fold/4, follow/5]).
+-export([new/2, fold/4, follow/5]).
 
 -export_type([copy/0, change/0, reason/0]).
 
@@ -30,8 +30,7 @@
 
 -opaque copy() :: #copy{}.
 
-%% A copy of groups has all groups or one.  A `bare' one has `undefined' for all metadata.
--type kind() :: unique | duplicate | map | {group, all | {key, term()}, terms | bare}.
+-type kind() :: unique | duplicate | map | group.
 %% A key, or `{Group, Pid}' because a group may be large.  Only a duplicate key has several rows.
 -type slot() :: term().
 %% An entry of a map has no pid.
@@ -49,11 +48,6 @@
 -spec new(Name :: atom(), kind()) -> copy().
 new(Name, Kind) ->
     #copy{name = Name, kind = Kind, table = ets:new(?MODULE, [private])}.
-
-%% @doc Applies events to the copy, and returns the changes in order.
--spec changes([holt_events:event()], copy()) -> [change()].
-changes(Events, Copy) ->
-    lists:reverse(fold(fun(Change, Changes) -> [Change | Changes] end, [], Events, Copy)).
 
 %% @doc Applies events to the copy, and folds over the changes as it finds them.  A key's removed
 %% rows come before its added ones.
@@ -147,8 +141,8 @@ remove(Slot, {Pid, _} = Row, Reason, #copy{kind = Kind} = Copy) ->
 %% Comparing with the replica
 
 -spec compare(filter(), reason(), fun((change(), Acc) -> Acc), Acc, copy()) -> Acc.
-compare(Is, Reason, Fun, Acc, #copy{kind = {group, _, _}} = Copy) ->
-    %% All who left come first, group by group, so that a monitor can report them together.
+compare(Is, Reason, Fun, Acc, #copy{kind = group} = Copy) ->
+    %% All who left come first, group by group.
     Collect = fun(Slot, Now, Changes) -> reconcile(Slot, Now, Is, Reason, Copy) ++ Changes end,
     Left = fold_copy(Is, Collect, [], Copy),
     Present = fold_replica(Is, Collect, [], Copy),
@@ -182,7 +176,7 @@ fold_copy(Is, Visit, Acc, #copy{table = Table} = Copy) ->
 
 %% Of groups and maps this finds only what is gone: fold_replica/4 reads their values.
 -spec read(slot(), Known :: [row()], copy()) -> [row()].
-read({Group, Pid}, Known, #copy{name = Name, kind = {group, _, _}}) ->
+read({Group, Pid}, Known, #copy{name = Name, kind = group}) ->
     [Row || holt_nif:has(Name, Group, Pid) =:= true, Row <- Known];
 read(Key, Known, #copy{name = Name, kind = map}) ->
     [Row || holt_read:entry(Name, Key) =/= error, Row <- Known];
@@ -201,7 +195,7 @@ lookup(Name, Key, IfClosed) ->
 fold_replica(_Is, Visit, Acc, #copy{name = Name, kind = map}) ->
     Each = fun({Key, Value}, A) -> Visit(Key, [{undefined, Value}], A) end,
     unless_closed(holt_read:fold_pairs(Name, Each, Acc), Acc);
-fold_replica(Is, Visit, Acc, #copy{name = Name, kind = {group, Groups, What}} = Copy) ->
+fold_replica(Is, Visit, Acc, #copy{name = Name, kind = group} = Copy) ->
     Each = fun({Group, Pid, Meta}, A) ->
         {Slot, Row} = locate(Group, Pid, Meta, Copy),
         case Is(Row) of
@@ -209,24 +203,9 @@ fold_replica(Is, Visit, Acc, #copy{name = Name, kind = {group, Groups, What}} = 
             false -> A
         end
     end,
-    case Groups of
-        all ->
-            unless_closed(holt_read:fold(Name, What, Each, Acc), Acc);
-        {key, Key} ->
-            Add = fun({Pid, Meta}, A) -> Each({Key, Pid, Meta}, A) end,
-            lists:foldr(Add, Acc, members(Name, Key, What))
-    end;
+    unless_closed(holt_read:fold(Name, terms, Each, Acc), Acc);
 fold_replica(Is, Visit, Acc, Copy) ->
     fold_names(0, Is, Visit, Acc, Copy).
-
--spec members(Name :: atom(), Group :: term(), terms | bare) -> [row()].
-members(Name, Group, terms) ->
-    lookup(Name, Group, []);
-members(Name, Group, bare) ->
-    case holt_read:encoded(Name, Group) of
-        {invalid, _} -> [];
-        Rows -> Rows
-    end.
 
 %% If the copy has a selected row of a key, that key has been compared.
 -spec fold_names(Cursor :: non_neg_integer() | done, filter(), visit(Acc), Acc, copy()) -> Acc.
@@ -252,12 +231,11 @@ unless_closed({invalid, _}, Before) -> Before.
 %% The table
 
 -spec locate(Key :: term(), pid() | undefined, Value :: term(), copy()) -> {slot(), row()}.
-locate(Group, Pid, _Meta, #copy{kind = {group, _, bare}}) -> {{Group, Pid}, {Pid, undefined}};
-locate(Group, Pid, Meta, #copy{kind = {group, _, terms}}) -> {{Group, Pid}, {Pid, Meta}};
+locate(Group, Pid, Meta, #copy{kind = group}) -> {{Group, Pid}, {Pid, Meta}};
 locate(Key, Pid, Value, #copy{}) -> {Key, {Pid, Value}}.
 
 -spec key(slot(), copy()) -> term().
-key({Group, _Pid}, #copy{kind = {group, _, _}}) -> Group;
+key({Group, _Pid}, #copy{kind = group}) -> Group;
 key(Key, #copy{}) -> Key.
 
 -spec replace(slot(), Known :: [row()], Gone :: [row()], New :: [row()], reason(), copy()) ->

@@ -477,7 +477,7 @@ monitor_that_is_slow_misses_nobody(Config) ->
     ?assert(length([Change || {R, _, _, _} = Change <- Queued, R =:= Ref]) < 1000),
     %% This process counts as slow by now, so it can hear of this join only as a difference.
     Late = holt_ct:start(),
-    {Monitor, monitor} = holt_events_table:find(Scope, Ref),
+    {ok, Monitor} = holt_events_table:find_monitor(Scope, Ref),
     Events = fun() -> [M || {holt, _, _, _} = M <- element(2, process_info(Monitor, messages))] end,
     true = erlang:suspend_process(Monitor),
     ok = holt_group:join(Scope, room, Late),
@@ -521,7 +521,7 @@ monitors_end(Config) ->
     holt_ct:wait_until(fun() -> Subscriptions() =:= 0 end),
     %% With the scope, and without a word.
     {Ref, []} = holt_group:monitor(Scope, room),
-    {Own, _} = holt_events_table:find(Scope, Ref),
+    {ok, Own} = holt_events_table:find_monitor(Scope, Ref),
     ok = holt_group:stop(Scope),
     holt_ct:wait_until(fun() -> not is_process_alive(Own) end),
     ?assertEqual(false, holt_group:demonitor(Scope, Ref)),
