@@ -14,6 +14,7 @@ all() ->
         monitors_share_one_copy,
         monitor_begins_at_its_call,
         exited_member_is_not_returned,
+        exits_are_found_in_a_large_group,
         slow_owner_delays_no_other,
         backlog_of_the_notifier_loses_no_change,
         monitor_follows_the_last_demonitor,
@@ -83,6 +84,17 @@ exited_member_is_not_returned(_Config) ->
 is_watched(Pid) ->
     {monitored_by, Watchers} = process_info(Pid, monitored_by),
     lists:any(fun erlang:is_reference/1, Watchers).
+
+exits_are_found_in_a_large_group(_Config) ->
+    {Exiting, Staying} = lists:split(1500, processes(3000)),
+    ok = holt_group:join(?SCOPE, room, Exiting ++ Staying),
+    {_, _} = holt_group:monitor(?SCOPE, room),
+    Replica = holt_replica:process_name(?SCOPE),
+    ok = sys:suspend(Replica),
+    lists:foreach(fun holt_ct:kill/1, Exiting),
+    {_, Members} = holt_group:monitor(?SCOPE, room),
+    ok = sys:resume(Replica),
+    ?assertEqual(lists:sort(Staying), lists:sort(Members)).
 
 slow_owner_delays_no_other(_Config) ->
     [Early, Guest, Late] = processes(3),
