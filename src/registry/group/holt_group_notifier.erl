@@ -188,6 +188,9 @@ prompt(#data{monitors = Monitors}) ->
 %% Slow owners
 
 -spec check(#data{}) -> #data{}.
+check(#data{monitors = Monitors} = Data) when map_size(Monitors) =:= 1 ->
+    %% There is no other monitor to delay.
+    lists:foldl(fun pause/2, Data, find_slow(prompt(Data)));
 check(#data{check = none} = Data) ->
     Notifier = self(),
     Prompt = prompt(Data),
