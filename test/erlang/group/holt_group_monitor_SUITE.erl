@@ -19,15 +19,15 @@ all() ->
         backlog_of_the_notifier_loses_no_change,
         monitor_follows_the_last_demonitor,
         nothing_is_left_after_the_last_monitor,
-        monitors_outlive_the_group_leader_of_the_first,
+        monitors_outlive_a_crashed_application,
         demonitor_works_after_a_restart_of_holt,
-        monitors_race_with_joins_and_leaves
+        monitors_race_with_joins_and_leaves,
+        first_and_last_monitors_race_with_joins_and_leaves
     ].
 
 init_per_testcase(_Case, Config) ->
     {ok, _} = application:ensure_all_started(holt),
-    {ok, Root} = holt_group:start_link(#{name => ?SCOPE}),
-    true = unlink(Root),
+    ok = start_scope(),
     Config.
 
 end_per_testcase(_Case, _Config) ->
@@ -213,21 +213,26 @@ nothing_is_left_after_the_last_monitor(_Config) ->
     ?assertEqual({messages, []}, process_info(self(), messages)),
     holt_ct:await_equal([], fun rows/0).
 
-%% An application that stops kills the processes that have its group leader.
-monitors_outlive_the_group_leader_of_the_first(_Config) ->
+%% An application that ends kills the processes that have its group leader.  Here it has started the
+%% scope and the first monitor.
+monitors_outlive_a_crashed_application(_Config) ->
+    ok = holt_group:stop(?SCOPE),
     [Leader, Member] = processes(2),
     Test = self(),
     First = spawn(fun() ->
         true = group_leader(Leader, self()),
+        ok = start_scope(),
         Test ! {self(), holt_group:monitor(?SCOPE, room)},
         timer:sleep(infinity)
     end),
     {_, []} = answer(First),
     {Ref, []} = holt_group:monitor(?SCOPE, room),
+    ok = holt_ct:kill(whereis(?SCOPE)),
     _ = [
-        holt_ct:kill(Pid)
+        exit(Pid, kill)
      || Pid <- processes(), process_info(Pid, group_leader) =:= {group_leader, Leader}
     ],
+    ok = start_scope(),
     ok = step({join, Member}),
     ?assertEqual([{join, Member}], changes(Ref, 1)).
 
@@ -239,9 +244,56 @@ demonitor_works_after_a_restart_of_holt(_Config) ->
     {_, []} = holt_group:monitor(?SCOPE, room),
     holt_ct:await_equal(ok, fun() -> holt_group:demonitor(?SCOPE, Quiet) end).
 
-%% The seed chooses the steps, and the schedulers interleave them.  One writer makes all changes, so
-%% a monitor must return one of its states, and then get exactly the changes that followed it.
+%% Beside a lasting monitor, a new one returns one of the writer's states, and then gets exactly the
+%% changes that followed it.
 monitors_race_with_joins_and_leaves(_Config) ->
+    {Lasting, []} = holt_group:monitor(?SCOPE, room),
+    ok = race(fun watch_steps/2),
+    ok = holt_group:demonitor(?SCOPE, Lasting),
+    holt_ct:await_equal([], fun rows/0).
+
+watch_steps(Steps, Done) ->
+    Before = atomics:get(Done, 1),
+    {Ref, Members} = holt_group:monitor(?SCOPE, room),
+    After = min(atomics:get(Done, 1) + 1, length(Steps)),
+    Changes = changes(Ref, min(rand:uniform(20) - 1, length(Steps) - After)),
+    Matches = fun(Place) ->
+        state(Place, Steps) =:= lists:sort(Members) andalso
+            lists:prefix(Changes, lists:nthtail(Place, Steps))
+    end,
+    ?assert(lists:any(Matches, lists:seq(Before, After)), {Before, After, Members, Changes}),
+    Ref.
+
+%% A new notifier reads ahead of its events, so it may lead through earlier states.  At a later
+%% join, its monitors have the members of that moment.
+first_and_last_monitors_race_with_joins_and_leaves(_Config) ->
+    ok = race(fun watch_own_join/2),
+    holt_ct:await_equal([], fun rows/0).
+
+watch_own_join(Steps, Done) ->
+    ok = timer:sleep(rand:uniform(4) - 1),
+    {Ref, Members} = holt_group:monitor(?SCOPE, room),
+    Before = atomics:get(Done, 1),
+    ok = step({join, self()}),
+    After = min(atomics:get(Done, 1) + 1, length(Steps)),
+    View = until_own_join(Ref, [], lists:sort(Members)),
+    ok = step({leave, self()}),
+    Written = [Pid || Pid <- View, lists:keymember(Pid, 2, Steps)],
+    States = [state(Place, Steps) || Place <- lists:seq(Before, After)],
+    ?assert(lists:member(Written, States), {Written, States}),
+    Ref.
+
+until_own_join(_Ref, [{join, Pid} | _], View) when Pid =:= self() ->
+    View;
+until_own_join(Ref, [{Type, Pid} = Change | Changes], View) ->
+    ?assertEqual(Type =:= leave, lists:member(Pid, View)),
+    until_own_join(Ref, Changes, after_step(Change, View));
+until_own_join(Ref, [], View) ->
+    until_own_join(Ref, changes(Ref, 1), View).
+
+%% Writes steps while three processes monitor and demonitor.  The seed chooses the steps, and the
+%% schedulers interleave them.
+race(Watch) ->
     _ = rand:seed(exsss, ?SEED),
     Steps = steps(3000, processes(10), []),
     Done = atomics:new(1, []),
@@ -249,7 +301,7 @@ monitors_race_with_joins_and_leaves(_Config) ->
     Owners = [
         spawn_link(fun() ->
             _ = rand:seed(exsss, ?SEED + N),
-            Test ! {self(), watch_until_done(Steps, Done, 0)}
+            Test ! {self(), watch_until_done(Watch, Steps, Done)}
         end)
      || N <- lists:seq(1, 3)
     ],
@@ -259,8 +311,15 @@ monitors_race_with_joins_and_leaves(_Config) ->
         _ = rand:uniform(10) =:= 1 andalso timer:sleep(1)
     end,
     lists:foreach(Write, Steps),
-    _ = [?assertMatch(Monitors when Monitors > 0, answer(Owner)) || Owner <- Owners],
-    holt_ct:await_equal([], fun rows/0).
+    lists:foreach(fun(Owner) -> ok = answer(Owner) end, Owners).
+
+watch_until_done(Watch, Steps, Done) ->
+    ok = holt_group:demonitor(?SCOPE, Watch(Steps, Done)),
+    ?assertEqual({messages, []}, process_info(self(), messages)),
+    case atomics:get(Done, 1) =:= length(Steps) of
+        true -> ok;
+        false -> watch_until_done(Watch, Steps, Done)
+    end.
 
 steps(0, _Pids, _Members) ->
     [];
@@ -276,27 +335,16 @@ steps(Count, Pids, Members) ->
 after_step({join, Pid}, Members) -> ordsets:add_element(Pid, Members);
 after_step({leave, Pid}, Members) -> ordsets:del_element(Pid, Members).
 
-watch_until_done(Steps, Done, Monitors) ->
-    Before = atomics:get(Done, 1),
-    {Ref, Members} = holt_group:monitor(?SCOPE, room),
-    After = min(atomics:get(Done, 1) + 1, length(Steps)),
-    Wanted = min(rand:uniform(20) - 1, length(Steps) - After),
-    Changes = changes(Ref, Wanted),
-    ok = holt_group:demonitor(?SCOPE, Ref),
-    ?assertEqual({messages, []}, process_info(self(), messages)),
-    Matches = fun(Place) ->
-        {Earlier, Later} = lists:split(Place, Steps),
-        lists:prefix(Changes, Later) andalso
-            lists:foldl(fun after_step/2, [], Earlier) =:= lists:sort(Members)
-    end,
-    ?assert(lists:any(Matches, lists:seq(Before, After)), {Before, After, Members, Changes}),
-    case Before =:= length(Steps) of
-        true -> Monitors;
-        false -> watch_until_done(Steps, Done, Monitors + 1)
-    end.
+state(Place, Steps) ->
+    lists:foldl(fun after_step/2, [], lists:sublist(Steps, Place)).
 
 %%--------------------------------------------------------------------
 %% Helpers
+
+start_scope() ->
+    {ok, Root} = holt_group:start_link(#{name => ?SCOPE}),
+    true = unlink(Root),
+    ok.
 
 step({join, Pid}) -> ok = holt_group:join(?SCOPE, room, Pid);
 step({leave, Pid}) -> ok = holt_group:leave(?SCOPE, room, Pid).
