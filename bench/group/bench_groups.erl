@@ -24,7 +24,9 @@
 %% Members of a group, and how often somebody joins and leaves it.
 -define(GROUPS, [{10, 20000}, {1000, 5000}, {100000, 100}]).
 %% Members of a group, its other monitors, and how often a process monitors and demonitors it.
--define(MONITORED, [{1000, 1, 2000}, {1000, 0, 500}, {10, 0, 10000}]).
+-define(MONITORED, [{1000, 1, 4000}, {1000, 0, 2000}, {10, 0, 20000}]).
+%% A scheduler that spins would count as CPU time.
+-define(NO_SPINNING, ["+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"]).
 
 %%--------------------------------------------------------------------
 %% On the conductor
@@ -44,7 +46,10 @@ section(Setup, Rounds) ->
                 bench_rows:row(What, time, holt, Beside, Goals, Each)
             end,
             ?GROUPS
-        ),
+        )
+    end),
+    bench_nodes:with(Setup#{args => ?NO_SPINNING}, ["a"], [pg], fun([A], Contenders, Beside) ->
+        ok = bench_nodes:call(A, ?MODULE, start, [0]),
         lists:foreach(fun(Load) -> monitors(A, Load, Contenders, Beside, Rounds) end, ?MONITORED)
     end),
     bench_nodes:with(Setup, ["a", "b", "c"], [pg], fun(Nodes, Contenders, _) ->
@@ -78,10 +83,10 @@ monitors(Node, {Members, Others, Times}, Contenders, Beside, Rounds) ->
     end),
     {Which, Goals} =
         case Others of
-            0 -> {"only", #{}};
+            0 -> {"lone", #{}};
             1 -> {"second", #{pg => 10}}
         end,
-    What = io_lib:format("~s monitor and demonitor, ~b members", [Which, Members]),
+    What = io_lib:format("CPU of a ~s monitor, ~b members", [Which, Members]),
     bench_rows:row(What, time, holt, Beside, Goals, Each).
 
 %%--------------------------------------------------------------------
@@ -120,9 +125,10 @@ await(Members) ->
 %% @doc Nanoseconds for joining a group of so many members and leaving it again, on average.
 -spec join_leave(contender(), Members :: pos_integer(), Times :: pos_integer()) -> float().
 join_leave(Contender, Members, Times) ->
-    in_group(Contender, Members, fun() -> again(Contender, self(), Times) end) / Times.
+    Run = fun() -> again(Contender, self(), Times) end,
+    in_group(Contender, Members, fun bench_names:now_ns/0, Run) / Times.
 
-%% @doc Nanoseconds for a monitor and its demonitor beside so many other monitors, on average.
+%% @doc CPU nanoseconds for a monitor and its demonitor beside so many other monitors, on average.
 -spec monitor_demonitor(contender(), Members, Others :: non_neg_integer(), Times) -> float() when
     Members :: pos_integer(), Times :: pos_integer().
 monitor_demonitor(Contender, Members, Others, Times) ->
@@ -138,18 +144,20 @@ monitor_demonitor(Contender, Members, Others, Times) ->
         lists:foreach(fun(N) -> Demonitor(Monitor(N)) end, lists:seq(1, Times)),
         lists:foreach(Demonitor, Refs)
     end,
-    in_group(Contender, Members, Run) / Times.
+    Cpu = fun() -> element(1, statistics(runtime)) * 1000000 end,
+    in_group(Contender, Members, Cpu, Run) / Times.
 
 %% Returns the nanoseconds that a function takes while the group has so many members.
--spec in_group(contender(), Members :: pos_integer(), fun(() -> ok)) -> integer().
-in_group(Contender, Members, Run) ->
+-spec in_group(contender(), Members :: pos_integer(), Clock, fun(() -> ok)) -> integer() when
+    Clock :: fun(() -> Nanoseconds :: integer()).
+in_group(Contender, Members, Clock, Run) ->
     Pids = [spawn(fun member/0) || _ <- lists:seq(1, Members)],
     %% To leave a large group takes pg longer than all that is measured: it ends with its scope.
     {ok, Pg} = pg:start(?SIZES_PG),
     ok = join(Contender, ?SIZES, Pids),
-    Start = bench_names:now_ns(),
+    Start = Clock(),
     ok = Run(),
-    End = bench_names:now_ns(),
+    End = Clock(),
     ok = gen_server:stop(Pg),
     [exit(Pid, kill) || Pid <- Pids],
     ok = await_empty(),
