@@ -31,5 +31,6 @@ ERL_NIF_TERM nif_rows_of(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_one_entry(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_has(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_spread(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
+ERL_NIF_TERM nif_exited(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 
 #endif /* HOLT_NIF_GROUP_H */

@@ -10,7 +10,7 @@
 %% A copy is a term, so an older version shares all that has not changed with the current one.
 -module(holt_group_copy).
 
--export([read/2, members/1, confirm/2, follow/4, differences/2]).
+-export([read/2, members/1, exits/1, follow/4, differences/2]).
 
 -export_type([copy/0, groups/0, members/0, change/0]).
 
@@ -23,9 +23,9 @@
 %% @doc Returns the members that the replica has now.  A scope that has stopped has none.
 -spec read(Scope :: atom(), groups()) -> copy().
 read(Scope, {key, Group}) ->
-    case holders(Scope, Group) of
-        [] -> #{};
-        Pids -> #{Group => maps:from_keys(Pids, [])}
+    case holt_read:holders(Scope, Group) of
+        [_ | _] = Pids -> #{Group => maps:from_keys(Pids, [])};
+        _EmptyOrStopped -> #{}
     end;
 read(Scope, all) ->
     Add = fun({Group, Pid, _}, Copy) -> change({join, Group, [Pid]}, Copy) end,
@@ -38,30 +38,20 @@ read(Scope, all) ->
 members(Copy) ->
     maps:map(fun(_Group, Pids) -> maps:keys(Pids) end, Copy).
 
-%% @doc Returns the members if a read of the replica lists them all, or else those that it omits.
-%% They have exited, or have left since the last event.
--spec confirm(Scope :: atom(), copy()) -> {ok, members()} | {unlisted, [{Group :: term(), pid()}]}.
-confirm(Scope, Copy) ->
-    Listed = maps:map(
-        fun(Group, Pids) -> [Pid || Pid <- holders(Scope, Group), is_map_key(Pid, Pids)] end, Copy
-    ),
-    Unlisted = [
-        {Group, Pid}
-     || {Group, Pids} <- maps:to_list(Copy),
-        length(map_get(Group, Listed)) =/= map_size(Pids),
-        Pid <- maps:keys(maps:without(map_get(Group, Listed), Pids))
-    ],
-    case Unlisted of
-        [] -> {ok, Listed};
-        _ -> {unlisted, Unlisted}
-    end.
+%% @doc Returns the events that are still to come for local members that have exited.
+-spec exits(members()) -> [holt_events:event()].
+exits(Members) ->
+    [
+        holt_events_log:exited(Group, Pid)
+     || {Group, Pids} <- maps:to_list(Members), Pid <- exited(Pids)
+    ].
 
--spec holders(Scope :: atom(), Group :: term()) -> [pid()].
-holders(Scope, Group) ->
-    case holt_read:holders(Scope, Group) of
-        {invalid, _} -> [];
-        Pids -> Pids
-    end.
+-spec exited([pid()]) -> [pid()].
+exited([]) ->
+    [];
+exited(Pids) ->
+    {Exited, Unchecked} = holt_nif:exited(Pids),
+    Exited ++ exited(Unchecked).
 
 %% @doc Applies events, and returns the changes in order.  Consecutive joins of one group are one
 %% change, and so are leaves.

@@ -93,12 +93,13 @@ handle({holt, Subscription, _Token, Events}, #data{subscription = Subscription} 
 handle({monitor, Ref, _, _}, #data{monitors = Monitors} = Data) when is_map_key(Ref, Monitors) ->
     %% The caller has asked again, because the events process has crashed before its reply.
     Data;
-handle({monitor, Ref, Owner, unknown}, #data{scope = Scope, copy = Copy} = Data) ->
-    case holt_group_copy:confirm(Scope, Copy) of
-        {ok, Members} ->
+handle({monitor, Ref, Owner, unknown}, #data{copy = Copy} = Data) ->
+    Members = holt_group_copy:members(Copy),
+    case holt_group_copy:exits(Members) of
+        [] ->
             add(Ref, Owner, Members, Data);
-        {unlisted, _} = Refusal ->
-            _ = Owner ! {Ref, Refusal},
+        Exits ->
+            _ = Owner ! {Ref, {exits, Exits}},
             Data
     end;
 handle({monitor, Ref, Owner, Exits}, Before) ->
