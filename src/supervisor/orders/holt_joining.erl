@@ -56,7 +56,10 @@ behind(Name, IsGreeting) ->
         {Node, holt_view:is_synchronized(Actor)}
      || #{member := {_, Node}, sight := connected} = Actor <- holt_view:all(Name)
     ],
-    Greeted = [Node || IsGreeting, Node <- holt_elsewhere:candidates(Name)],
+    Greeted = [
+        Node
+     || IsGreeting, not holt_dormancy:is_quiet(Name), Node <- holt_elsewhere:candidates(Name)
+    ],
     [Node || {Node, false} <- Met] ++ (Greeted -- [Node || {Node, _} <- Met]).
 
 %% @doc Asks those nodes, and returns whether one of them may run the supervisor.
