@@ -190,7 +190,11 @@ announce(Kind, Nodes, #data{core = Core}) ->
         end,
     Status = holt_dormancy_core:status(Core),
     Message = {?NAME, Kind, self(), Status, Role, holt_release:published()},
-    Send = fun(Node) -> holt_send:offer({?NAME, Node}, Message) end,
+    Send = fun(Node) ->
+        %% A node that is too old to be a member may neither announce nor greet.
+        ok = holt_release:ask(Node),
+        holt_send:offer({?NAME, Node}, Message)
+    end,
     lists:foreach(Send, holt_dormancy_meeting:candidates(Nodes)).
 
 -spec ask_all(#data{}) -> ok.

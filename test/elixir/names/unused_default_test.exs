@@ -97,19 +97,43 @@ defmodule Holt.UnusedDefaultTest do
   end
 
   @tag :extended
-  test "first uses on both sides of a netsplit leave one process" do
+  test "of first uses on both sides of a netsplit, the majority's process stays" do
     [a, b, c] = nodes = cluster(3).nodes
     assert_quiet(nodes)
     :ok = Test.partition([a], [b, c])
-    {:ok, left} = Test.call(a, Holt, :register_name, [:cart | @agent])
-    {:ok, right} = Test.call(b, Holt, :register_name, [:cart | @agent])
-    assert Test.call(c, Holt, :call, [:cart, get()]) == %{}
+    start = &elem({:ok, _} = Test.call(&1, Holt, :register_name, [&2 | @agent]), 1)
+    {older, first} = {start.(a, :first), start.(b, :first)}
+    {second, newer} = {start.(b, :second), start.(a, :second)}
+    assert Test.call(c, Holt, :call, [:first, get()]) == %{}
+
+    # A claim is confirmed a round trip after its start.
+    for pid <- [first, second], key <- [:first, :second] do
+      record = fn -> Test.call(node(pid), :holt_nif, :child_get, [List.last(@parts), key]) end
+      Lab.await(fn -> match?({_, _, _, _, _, _, true}, record.()) end)
+    end
+
     :ok = Test.heal()
 
-    Lab.await(fn ->
-      alive = Enum.filter([left, right], &Test.call(node(&1), Process, :alive?, [&1]))
-      Enum.uniq(for node <- nodes, do: Test.call(node, Holt, :whereis_name, [:cart])) == alive
-    end)
+    Lab.await(
+      fn ->
+        alive =
+          Enum.filter([older, first, second, newer], &Test.call(node(&1), Process, :alive?, [&1]))
+
+        views = for node <- nodes, do: Enum.sort(Test.call(node, Holt, :registered, []))
+        expected = {[first, second], [[first: first, second: second]]}
+        with ^expected <- {alive, Enum.uniq(views)}, do: true
+      end,
+      20_000
+    )
+  end
+
+  @tag :extended
+  test "a node that has begun to stop gets no process from a first use" do
+    [a, b] = nodes = cluster(2).nodes
+    assert_quiet(nodes)
+    :ok = Test.call(b, :holt_supervisor_leave, :leave, [List.last(@parts)])
+    results = Lab.all(a, {Holt, :register_name}, for(key <- 1..30, do: [key | @agent]))
+    assert Enum.uniq(for {:ok, pid} <- results, do: node(pid)) == [a]
   end
 
   @tag :extended

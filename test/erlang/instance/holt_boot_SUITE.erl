@@ -228,6 +228,7 @@ settings_and_signals(_Config) ->
     Scheduler = call(A, fun() ->
         whereis(holt_children:process_name(holt_parts:supervisor(holt_default)))
     end),
+    ok = call(A, holt_cluster, await_ready, [holt_default, #{members => 2, timeout => 60000}]),
     wait_until(fun() ->
         length(call(A, holt_placement, takers, ['holt_default.processes'])) =:= 2
     end),
