@@ -56,7 +56,7 @@ init([]) ->
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) ->
     {reply, ok | {error, unsupported}, #data{}} | {noreply, #data{}}.
-handle_call(use, From, #data{waiting = Waiting} = Data) ->
+handle_call(first_use, From, #data{waiting = Waiting} = Data) ->
     case holt_dormancy:is_pending(holt_default) of
         true ->
             _ = holt_dormancy:is_used() orelse holt_dormancy:note_use(),

@@ -67,6 +67,7 @@ defmodule Holt.UnusedDefaultTest do
           {Holt, :call, [via, get(), [start: {:holt_default, spec}]]},
           {Holt.Supervisor, :start_child, [:holt_default, spec]},
           {Holt.Supervisor, :find_or_start, [:holt_default, spec]},
+          {Holt.Supervisor, :list_children, [:holt_default]},
           {:holt_registry, :register, [:holt_default, :cart, nil, [pid: pid]]},
           {Holt.Group, :join, [:"holt_default.groups", :carts, pid]},
           {Holt.Cluster, :attributes, [:holt_default]},
