@@ -47,6 +47,8 @@ defmodule Holt.UnusedDefaultTest do
     :yes = Test.call(a, Holt, :register_name, [:cart, pid])
     :ok = Test.call(a, Holt, :join, [:carts, pid])
 
+    # The announcement of that use is late.
+    :ok = Test.call(a, :sys, :suspend, [:holt_dormancy])
     assert at_start(b, Holt, :whereis_name, [:cart]) == pid
     assert at_start(b, Holt, :members, [:carts]) == [pid]
     assert length(at_start(b, Holt.Cluster, :members, [:holt_default])) == 2
