@@ -67,6 +67,9 @@ count_votes(const struct holt_replica *replica, holt_vote_fn counts,
   const struct holt_voting *const voting = &replica->voting;
   if (voting->term.epoch == 0 || holt_mutant(ALL_VOTE)) {
     holt_replica_census(replica, census);
+    if (census->known < voting->expected) {
+      census->known = voting->expected;
+    }
     census->present = 0;
     for (const struct holt_actor *actor = replica->rows.actor_list;
          actor != NULL; actor = actor->next) {
@@ -122,6 +125,13 @@ holt_replica_votes(const struct holt_replica *replica,
                    struct holt_census *votes)
 {
   (void)count_votes(replica, has_reported, 0, votes);
+}
+
+void
+holt_replica_expect_voters(struct holt_replica *replica, size_t count)
+{
+  replica->voting.expected = count;
+  replica->voting.due_ms = 0;
 }
 
 void

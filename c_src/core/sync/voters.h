@@ -12,7 +12,7 @@
  *     voter_reports.c   exchanges the state of that agreement
  *
  * A replica that has met no peer has no voter set (epoch 0), and counts the
- * members it knows. */
+ * members it knows, or as many as its host expects. */
 #ifndef HOLT_CORE_VOTERS_H
 #define HOLT_CORE_VOTERS_H
 
@@ -42,6 +42,8 @@ struct holt_voting {
   /* When a supervisor started, by the wall clock; 0 for other kinds.  A voter
    * reports it as term.founded_ms until it has a voter set. */
   uint64_t started_ms;
+
+  size_t expected; /* See holt_replica_expect_voters(). */
 
   /* For the kind, which resets it. */
   bool met_other_side; /* A peer has come from the rest of this cluster. */

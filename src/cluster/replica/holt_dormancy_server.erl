@@ -21,9 +21,12 @@
 
 %% A node that has not answered by then has repeated its hello.
 -define(LOOK_MS, 60000).
+%% As for the votes of absent members.
+-define(STABLE_MS, 5000).
 
 -record(data, {
     core = holt_dormancy_core:new() :: holt_dormancy_core:state(),
+    voters = holt_expected_voters:new() :: holt_expected_voters:state(),
     %% The callers of holt_dormancy:use/2.
     waiting = [] :: [gen_server:from()]
 }).
@@ -71,7 +74,10 @@ handle_call(_Request, _From, Data) ->
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
 handle_cast(started, Data) ->
     ok = ask_all(Data),
+    ok = expect_voters(Data),
     {noreply, Data};
+handle_cast({Kind, _Node} = Event, Data) when Kind =:= exited; Kind =:= evicted ->
+    {noreply, count_voters(Event, Data)};
 handle_cast(used, Data) ->
     {noreply, step(used, Data)};
 handle_cast({greeted, Pid}, Data) when is_pid(Pid) ->
@@ -99,10 +105,12 @@ handle_info({?NAME, Kind, Pid, Status, Role, Published}, Data) when
             {noreply, Data}
     end;
 handle_info({peer, _Monitor, process, Pid, noconnection}, Data) ->
-    {noreply, step({lost, node(Pid)}, Data)};
+    {noreply, step({lost, node(Pid)}, count_voters({lost, node(Pid)}, Data))};
 handle_info({peer, _Monitor, process, Pid, _Reason}, Data) ->
     ok = holt_dormancy:forget_peer(node(Pid)),
-    {noreply, step({exited, peer(Pid)}, Data)};
+    {noreply, step({exited, peer(Pid)}, count_voters({exited, node(Pid)}, Data))};
+handle_info({stable, _Id} = Event, Data) ->
+    {noreply, count_voters(Event, Data)};
 handle_info({{meeting, Id}, _Monitor, process, _Pid, _Reason}, Data) ->
     {noreply, step({met, Id}, Data)};
 handle_info(_Message, Data) ->
@@ -120,7 +128,8 @@ terminate(_Crash, _Data) -> ok.
 heard(accepted, Pid, Status, Role, Data) ->
     ok = holt_dormancy:note_peer(node(Pid), Role),
     ok = holt_heartbeat:watch(node(Pid)),
-    step({announced, peer(Pid), Status}, Data);
+    Event = map_get(Role, #{hosting => announced, call_only => exited}),
+    step({announced, peer(Pid), Status}, count_voters({Event, node(Pid)}, Data));
 heard(unknown, _Pid, _Status, _Role, Data) ->
     Data;
 heard(Refusal, Pid, _Status, _Role, Data) ->
@@ -157,6 +166,24 @@ perform(release, #data{waiting = Waiting} = Data) ->
 perform(fall_quiet, Data) ->
     ok = holt_dormancy:set_quiet(true),
     Data.
+
+-spec count_voters(holt_expected_voters:event(), #data{}) -> #data{}.
+count_voters(Event, #data{voters = Before} = Data) ->
+    {Actions, Voters} = holt_expected_voters:handle(Event, Before),
+    _ = [erlang:send_after(?STABLE_MS, self(), {stable, Id}) || {await_stable, Id} <- Actions],
+    Next = Data#data{voters = Voters},
+    ok = expect_voters(Next),
+    Next.
+
+%% A call-only node has no vote of its own.
+-spec expect_voters(#data{}) -> ok.
+expect_voters(#data{voters = Voters}) ->
+    Count =
+        case holt_hosting:is_call_only(holt_default) of
+            true -> holt_expected_voters:count(Voters) - 1;
+            false -> holt_expected_voters:count(Voters)
+        end,
+    lists:foreach(fun(Part) -> holt_nif:expect_voters(Part, Count) end, holt_dormancy:parts()).
 
 -spec notify_parts(Message :: term()) -> ok.
 notify_parts(Message) ->

@@ -131,6 +131,38 @@ defmodule Holt.UnusedDefaultTest do
   end
 
   @tag :extended
+  test "a first use in a netsplit gives two of five nodes no majority" do
+    [a, b, c, d, e] = nodes = cluster(5).nodes
+    assert_quiet(nodes)
+    :ok = Test.partition([a, b], [c, d, e])
+    {:ok, older} = Test.call(a, Holt, :register_name, [:cart | @agent])
+    assert register_with_quorum(a, :few, 1000) == {:error, :timeout}
+    {:ok, newer} = Test.call(c, Holt, :register_name, [:cart | @agent])
+    assert {:ok, _} = register_with_quorum(c, :many, 60_000)
+    record = fn -> Test.call(node(newer), :holt_nif, :child_get, [List.last(@parts), :cart]) end
+    Lab.await(fn -> match?({_, _, _, _, _, _, true}, record.()) end)
+
+    :ok = Test.heal()
+    Lab.await(fn -> not Test.call(node(older), Process, :alive?, [older]) end)
+
+    for node <- nodes,
+        do: Lab.await(fn -> Test.call(node, Holt, :whereis_name, [:cart]) == newer end)
+  end
+
+  @tag :extended
+  test "a stop, a script's end and an eviction release a vote before the first use" do
+    [a, b, c, d] = nodes = cluster(4).nodes
+    assert_quiet(nodes)
+    :ok = Test.shutdown(b)
+    :ok = Test.call(c, :holt_script_exit, :run, [0])
+    for node <- [c, d], do: :ok = Test.kill(node)
+    Lab.await(fn -> Test.call(a, :holt_nif, :census, [:holt_default]) == {2, 1} end)
+    assert register_with_quorum(a, :alone, 1000) == {:error, :timeout}
+    :ok = Test.call(a, Holt.Cluster, :evict, [:holt_default, :absent])
+    assert {:ok, _} = register_with_quorum(a, :evicted, 60_000)
+  end
+
+  @tag :extended
   test "a node that has begun to stop gets no process from a first use" do
     [a, b] = nodes = cluster(2).nodes
     assert_quiet(nodes)
@@ -236,6 +268,11 @@ defmodule Holt.UnusedDefaultTest do
     """
 
     elem(Test.call(node, Code, :eval_string, [code]), 0)
+  end
+
+  defp register_with_quorum(node, key, ms) do
+    options = [pid: Test.call(node, Connections, :idle, []), sync: :quorum, timeout: ms]
+    Test.call(node, :holt_registry, :register, [:holt_default, key, nil, options])
   end
 
   defp get, do: {:get, {Function, :identity, []}}

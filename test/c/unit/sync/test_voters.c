@@ -181,6 +181,23 @@ joiners_learn_of_dead_members_without_rows(void)
   maps_deinit(&f);
 }
 
+static void
+only_a_majority_of_the_expected_founds(void)
+{
+  struct maps f;
+  sides_begin(&f, HOLT_POLICY_CHILDREN, 1);
+  for (unsigned at = 0; at < 5; at++) {
+    holt_replica_expect_voters(f.pair.replica[at], 5);
+  }
+  sides_set(&f, "aabbb", 20000);
+  CU_ASSERT(sides_quorate(&f, "nnyyy"));
+  CU_ASSERT(sides_votes(&f, 0, 2, 5));
+  sides_set(&f, "aaaaa", 3000);
+  CU_ASSERT(sides_votes(&f, 0, 5, 5));
+  CU_ASSERT(sides_votes(&f, 4, 5, 5));
+  maps_deinit(&f);
+}
+
 void test_voters_suite(void);
 
 void
@@ -196,6 +213,7 @@ test_voters_suite(void)
   CU_ADD_TEST(suite, supervisor_with_quorum_waits);
   CU_ADD_TEST(suite, eviction_on_one_node_restores_the_majority);
   CU_ADD_TEST(suite, forked_histories_merge);
+  CU_ADD_TEST(suite, only_a_majority_of_the_expected_founds);
   CU_ADD_TEST(suite, joiners_inherit_the_absence_age);
   CU_ADD_TEST(suite, joiners_learn_of_dead_members_without_rows);
 }
