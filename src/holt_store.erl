@@ -111,11 +111,12 @@
     is_named => boolean(),
     timeout := pos_integer(),
     bytes_max => pos_integer(),
+    fields => [Name :: binary()],
     members => map()
 }.
 %% What the store is opened for, with the time limit of an operation in milliseconds. For entities
-%% it also has the size limit of a row, the type's membership options, and whether `stored_as' has
-%% named the kind.
+%% it also has the size limit of a row, the type's membership options and indexed fields, and
+%% whether `stored_as' has named the kind.
 
 -type key() :: binary().
 %% An encoded id, of at most 2,048 bytes.
@@ -160,14 +161,16 @@
     read := keys | data | versions | tokens,
     forms => [{Name :: binary(), Regex :: binary()}],
     expired_ms => integer(),
-    last_key => key()
+    last_key => key(),
+    offset => non_neg_integer(),
+    without_fields => true,
+    if_marks => [{Kind :: binary(), Mark :: binary()}, ...]
 }.
 %% Asks for the first `limit' rows that meet all conditions and come after a position. A query that
 %% names a field leaves out the rows without fields. `forms' has a regular expression for the rank
 %% of each field that is compared with a date or a time. A store may ignore it, as holt checks the
 %% states. holt needs the data of the rows that are due by `expired_ms', or else peeks at each.
-%% holt needs no row whose key is above `last_key', so a store may end its search there.
-%% A custom store is never asked for `tokens'.
+%% A custom store is never asked for `tokens', and gets none of the last four keys.
 
 -type condition() ::
     {Name :: binary(), in, [rank()]} | {Name :: binary(), '<' | '<=' | '>' | '>=', rank()}.

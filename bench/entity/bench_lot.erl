@@ -2,7 +2,7 @@
 %% @doc The entity of bench_queries, with five fields.
 -module(bench_lot).
 
--export([init/1, handle_call/3, handle_alarm/2, index/1]).
+-export([init/1, handle_call/3, handle_alarm/2, index/1, index_option/0]).
 
 -type lot() :: #{atom() => term()}.
 
@@ -28,3 +28,11 @@ handle_alarm(_Name, Lot) ->
 -spec index(lot()) -> lot().
 index(Lot) ->
     Lot.
+
+%% @doc Release 0.11.0, which the benchmarks compare with, takes no list.
+-spec index_option() -> [atom()] | true.
+index_option() ->
+    case application:get_key(holt, vsn) of
+        {ok, "0.11.0"} -> true;
+        _Later -> [status, price, tenant, seller, ends]
+    end.

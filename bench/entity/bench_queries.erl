@@ -120,7 +120,8 @@ warmed(Callers, Each, Fun) ->
 start(Table, HasIndex) ->
     _ = [gen_server:stop(Pid) || Pid <- [persistent_term:get(?TYPE, none)], is_pid(Pid)],
     {{Module, Options}, _Query} = persistent_term:get(?MODULE),
-    Given = #{store => {Module, Options#{table => Table}}, index => HasIndex, settle_ms => 1},
+    Index = HasIndex andalso bench_lot:index_option(),
+    Given = #{store => {Module, Options#{table => Table}}, index => Index, settle_ms => 1},
     {ok, Type} = holt_entity:start_link(?TYPE, Given),
     true = unlink(Type),
     persistent_term:put(?TYPE, Type).

@@ -158,7 +158,7 @@ save(bare, Load) ->
 -spec open(Path :: string()) -> ok.
 open(Path) ->
     Store = {holt_store_sqlite, #{path => Path, indexes => [[status, price]]}},
-    start_type(?LOT, #{store => Store, index => true}).
+    start_type(?LOT, #{store => Store, index => bench_lot:index_option()}).
 
 %% @doc Half of the lots are open, and each price occurs ten times.  One row lends them its data,
 %% and the start of its key.

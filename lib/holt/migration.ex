@@ -43,7 +43,7 @@ defmodule Holt.Migration do
   @doc """
   Brings the table to `:version`, which defaults to the latest, #{@latest}.
 
-  Version 1 is the table, and version 2 adds the columns for `index: true`. An upgrade rewrites no
+  Version 1 is the table, and version 2 adds the columns for an index. An upgrade rewrites no
   row, and a table of a later version stays as it is.
   """
   @spec up(keyword()) :: :ok
@@ -55,7 +55,7 @@ defmodule Holt.Migration do
   @doc """
   Reverts `:version`, which defaults to 1, and every later version.
 
-  `version: 2` drops the columns for `index: true` with their indexes, and keeps every state.
+  `version: 2` drops the columns for an index with their indexes, and keeps every state.
   **`version: 1` drops the table, with every state in it.** The schema of `:prefix` stays.
 
   In a migration that runs for a prefix, such as a tenant's, it raises if it would drop data outside

@@ -24,7 +24,7 @@ defmodule Holt.Store do
   the change. If that fails with the same code, and no other entity's save succeeds, the store has
   an outage and casts wait.
 
-  An entity type with `index: true` also needs the callbacks of `Holt.Store.Index`.
+  An entity type with an index also needs the callbacks of `Holt.Store.Index`.
   """
 
   @type handle :: term()

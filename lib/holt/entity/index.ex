@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.Entity.Index do
   @moduledoc """
-  The callback of an entity type with `index: true`.
+  The callback of an entity type with the option `:index`.
 
   `use Holt.Entity` adopts this behaviour for a module that marks `index/1` with `@impl`.
   """

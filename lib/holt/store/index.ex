@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Holt.Store.Index do
   @moduledoc """
-  The callbacks that a `Holt.Store` adds for entity types with `index: true`.
+  The callbacks that a `Holt.Store` adds for entity types with an index.
 
   Such a store also needs `c:Holt.Store.list/3` and `c:Holt.Store.peek/2`. A store that wraps
   `Holt.Store.Postgres` passes them all on, and converts the `:data` of the rows.

@@ -44,7 +44,7 @@ defmodule Holt.Store.Postgres do
 
     * `:table` - the table's name. Defaults to `"holt_store"`.
     * `:version` - 1 or 2. Version 2 adds the columns `fields`, `id` and `updated_at`, which the
-      entity types with `index: true` need and write. Defaults to 1.
+      entity types with an index need and write. Defaults to 1.
     * `:from` - 1, to upgrade an existing table to version 2. That rewrites no row.
   """
   @spec schema(keyword()) :: [String.t()]

@@ -117,6 +117,7 @@ context(#{name := Type, kind := Kind, store_ms := Ms} = Config) ->
         use => entities,
         name => Type,
         kind => Kind,
+        fields => map_get(fields, holt_entity_store:identity(map_get(store, Config))),
         timeout => holt_copy_patience:limit_ms(Ms),
         bytes_max => map_get(state_bytes_max, Config),
         members => #{}

@@ -54,8 +54,8 @@ act({clear, _Type, Mark}, Job) ->
 act({fence, _Type, Mark}, #{source := Source} = Job) ->
     _ = [each_page(source, fence, [Mark], Job) || holt_entity_store:has(fence, Source)],
     Job;
-act({copy, _Type, Mark}, #{target := Target} = Job) ->
-    ok = use(target, mark_types, [[holt_store_types:own_mark(Target)]], Job),
+act({copy, _Type, Mark}, Job) ->
+    ok = use(target, mark_types, [marks(Job)], Job),
     Stamp = stamp(Job),
     Copy = fun(Rows) ->
         ok = write([copied(Row, Job) || Row <- Rows], Mark, Job),
@@ -75,6 +75,15 @@ act({count, _Type}, Job) ->
     Count = fun(Rows) -> states(Rows, Job) end,
     {_Digest, States} = scan(#scan{side = source, verb = "counted"}, Count, 0, Job),
     Job#{states => States}.
+
+-spec marks(job()) -> [{Kind :: binary(), Mark :: binary()}].
+marks(#{source := Source, target := Target}) ->
+    Found =
+        case holt_entity_store:has(type_marks, Source) of
+            true -> ask(source, fun() -> holt_store_fields:read(Source) end);
+            false -> none
+        end,
+    lists:sort([holt_store_types:own_mark(Target), holt_store_fields:of_copy(Found, Target)]).
 
 -spec expect(Expected :: term(), Found :: term(), holt_entity:not_copied()) -> ok.
 expect(Same, Same, _Why) -> ok;

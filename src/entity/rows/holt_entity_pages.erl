@@ -4,7 +4,8 @@
 %% the caller.
 -module(holt_entity_pages).
 
--export([run/2, fold/4, select/2, entry/3, row/2, decode/2, answer/1, expired_ms/1]).
+-export([run/2, fold/4, select/2, entry/3, row/2, decode/2, answer/1, unless_fails/3]).
+-export([expired_ms/1]).
 
 -export_type([config/0, entry/0, stored/0, step/1]).
 
@@ -38,8 +39,18 @@ run(#{store := Store, host := Host} = Config, Read) ->
 
 %% @doc Returns what the store has answered, or ends {@link run/2}.
 -spec answer(term()) -> term().
+answer(ok) -> ok;
 answer({ok, Answer}) -> Answer;
 answer({error, Reason}) -> throw({?MODULE, Reason}).
+
+%% @doc Runs the second function instead, if the store fails the first for this reason.
+-spec unless_fails(Reason :: term(), fun(() -> Result), fun(() -> Result)) -> Result.
+unless_fails(Reason, Read, Otherwise) ->
+    try
+        Read()
+    catch
+        throw:{?MODULE, Reason} -> Otherwise()
+    end.
 
 %% @doc Folds over the pages of a query.  Its limit is the length of the first.
 -spec fold(config(), holt_store:query(), step(Acc), Acc) -> Acc.

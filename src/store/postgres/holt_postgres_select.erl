@@ -20,7 +20,8 @@
 
 -spec select(handle(), holt_store:query()) -> {ok, [holt_store:row()]} | {error, term()}.
 select(Handle, Query) ->
-    case run(Handle, page(holt_postgres_plan:choose(Handle, Query), Handle, Query)) of
+    Page = page(holt_postgres_plan:choose(Handle, Query), Handle, Query),
+    case run_if_marked(Handle, Page, "'', 0, '', ''", Query) of
         {ok, []} -> holt_postgres_policy:unless_hidden({ok, []}, Handle);
         {ok, Rows} -> {ok, [row(Columns, Query, Handle) || Columns <- Rows]};
         Error -> Error
@@ -31,7 +32,7 @@ select(Handle, Query) ->
 -spec count(handle(), holt_store:query()) -> {ok, non_neg_integer() | doubtful} | {error, term()}.
 count(Handle, Query) ->
     Counts = ["SELECT count(*), count(*) FILTER (WHERE ", is_doubtful(Query), ")"],
-    case run(Handle, [Counts, counted(Handle, Query)]) of
+    case run_if_marked(Handle, [Counts, counted(Handle, Query)], "-1, 0", Query) of
         {ok, [[0, 0]]} -> holt_postgres_policy:unless_hidden({ok, 0}, Handle);
         {ok, [[All, 0]]} -> {ok, All};
         {ok, [[_All, _Some]]} -> {ok, doubtful};
@@ -54,6 +55,32 @@ count_range(Handle, #{limit := Limit} = Query) ->
         {ok, [[<<>>, _, 0]]} -> holt_postgres_policy:unless_hidden({ok, {0, []}}, Handle);
         {ok, [[<<>>, _, Count] | Rows]} -> {ok, {Count, [{Key, Data} || [Key, Data, _] <- Rows]}};
         Other -> holt_postgres_query:failure(Other)
+    end.
+
+%% If a mark has changed, the result has an extra row, whose first column no other row has.
+-spec run_if_marked(handle(), sql(), ExtraRow :: string(), holt_store:query()) ->
+    holt_postgres_query:result().
+run_if_marked(#{quoted_table := Table} = Handle, Sql, ExtraRow, #{if_marks := Marks}) ->
+    IsStored = [
+        [
+            ["(SELECT data FROM ", Table, " WHERE kind = '$holt_types' AND key = "],
+            [{parameter, Kind}, ") = ", {parameter, Mark}, "::bytea"]
+        ]
+     || {Kind, Mark} <- Marks
+    ],
+    Extra = ["SELECT ", ExtraRow, " WHERE (", lists:join(" AND ", IsStored), ") IS NOT TRUE"],
+    case run(Handle, ["(", Sql, ") UNION ALL ", Extra]) of
+        {ok, Rows} -> unless_extra(Rows);
+        Error -> Error
+    end;
+run_if_marked(Handle, Sql, _ExtraRow, _Query) ->
+    run(Handle, Sql).
+
+-spec unless_extra(Rows) -> {ok, Rows} | {error, marks_changed} when Rows :: [list()].
+unless_extra(Rows) ->
+    case lists:any(fun([First | _]) -> First =:= <<>> orelse First =:= -1 end, Rows) of
+        true -> {error, marks_changed};
+        false -> {ok, Rows}
     end.
 
 %% A sandbox does not count in SQL.
@@ -132,8 +159,11 @@ columns(#{order_by := Order} = Query) ->
     ["key, coalesce(due_ms, -1), ", rank_column(Order), ", ", read_columns(Query)].
 
 -spec first(holt_store:query()) -> sql().
-first(#{order_by := Order, limit := Limit}) ->
-    [" ORDER BY ", order(rank_column(Order), Order), " LIMIT ", {parameter, Limit}].
+first(#{order_by := Order, limit := Limit} = Query) ->
+    [
+        [" ORDER BY ", order(rank_column(Order), Order), " LIMIT ", {parameter, Limit}],
+        [[" OFFSET ", {parameter, Offset}] || #{offset := Offset} <- [Query]]
+    ].
 
 -spec rank_column(holt_store:order()) -> sql().
 rank_column(none) -> "''";
@@ -172,6 +202,7 @@ from(#{kind := Kind, quoted_table := Table}, #{order_by := Order, 'after' := Aft
 conditions(#{where := Where, order_by := Order} = Query) ->
     [
         [" AND fields IS NOT NULL" || Where =/= [] orelse Order =/= none],
+        [" AND fields IS NULL" || is_map_key(without_fields, Query)],
         [[" AND key <= ", {parameter, Key}] || #{last_key := Key} <- [Query]],
         [[" AND ", condition(Condition)] || Condition <- Where, not is_implied(Condition, Query)],
         [[" AND ", rank(Name), " ~ ", text(Form)] || {Name, Form} <- maps:get(forms, Query, [])]

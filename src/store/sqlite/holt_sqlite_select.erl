@@ -27,7 +27,8 @@ read(Db, [{Tests, OrderBy} | Parts], #{kind := Kind} = Handle, #{limit := Limit}
     Sql = [
         ["SELECT key, due, token, ", rank_column(Query), ", ", data_column(Query)],
         [" FROM holt_store", indexed_by(Handle, Query), " WHERE ", lists:join(" AND ", Texts)],
-        [" ORDER BY ", OrderBy, " LIMIT ?"]
+        [" ORDER BY ", OrderBy, " LIMIT ?"],
+        [[" OFFSET ", integer_to_list(Offset)] || #{offset := Offset} <- [Query]]
     ],
     Parameters = [maps:get(expired_ms, Query, -1) | lists:append(Values)] ++ [Limit],
     Rows = lists:map(fun row/1, holt_sqlite_driver:query(Db, Sql, Parameters)),
@@ -57,6 +58,7 @@ bounds(Query) ->
     has_fields(Query) ++ [{"key <= ?", [{blob, Key}]} || #{last_key := Key} <- [Query]].
 
 -spec has_fields(holt_store:query()) -> [test()].
+has_fields(#{without_fields := true}) -> [{"ranks IS NULL", []}];
 has_fields(#{where := [], order_by := none}) -> [];
 has_fields(_ByField) -> [{"ranks IS NOT NULL", []}].
 

@@ -4,7 +4,7 @@
 %% format.  A row's kind is `$holt_types/' and then the type's kind, and its key is the mark.
 -module(holt_sqlite_types).
 
--export([read/2, write/2]).
+-export([read/2, find/2, write/2, swap/4]).
 
 -import(holt_sqlite_driver, [query/3]).
 
@@ -24,14 +24,37 @@ read(Handle, Kinds) ->
         {ok, Marks, [Kind || Kind <- All, query(Db, First, [Kind]) =/= []]}
     end).
 
+-spec find(handle(), Kinds :: [binary(), ...]) -> {ok, marks()} | {error, term()}.
+find(Handle, Kinds) ->
+    holt_sqlite_connection:run(Handle, read, fun(Db) ->
+        {ok, [{Kind, Mark} || Kind <- Kinds, Mark <- [stored(Db, Kind)], Mark =/= none]}
+    end).
+
 -spec write(handle(), marks()) -> ok | {error, term()}.
 write(Handle, Marks) ->
+    holt_sqlite_connection:run(Handle, write, fun(Db) ->
+        lists:foreach(fun({Kind, Mark}) -> replace(Db, Kind, Mark) end, Marks)
+    end).
+
+%% @doc Replaces a mark, and returns false if it is not the expected one.
+-spec swap(handle(), Kind :: binary(), Old :: binary() | none, New :: binary()) ->
+    {ok, boolean()} | {error, term()}.
+swap(Handle, Kind, Old, New) ->
+    holt_sqlite_connection:run(Handle, write, fun(Db) ->
+        {ok, stored(Db, Kind) =:= Old andalso replace(Db, Kind, New) =:= ok}
+    end).
+
+-spec stored(holt_sqlite_driver:db(), Kind :: binary()) -> binary() | none.
+stored(Db, Kind) ->
+    case query(Db, <<"SELECT key FROM holt_leases WHERE kind = '" ?PREFIX "' || ?1">>, [Kind]) of
+        [] -> none;
+        [[Mark]] -> Mark
+    end.
+
+-spec replace(holt_sqlite_driver:db(), Kind :: binary(), Mark :: binary()) -> ok.
+replace(Db, Kind, Mark) ->
     Delete = <<"DELETE FROM holt_leases WHERE kind = '" ?PREFIX "' || ?1">>,
     Insert = <<"INSERT INTO holt_leases VALUES ('" ?PREFIX "' || ?1, ?2, 0, 0)">>,
-    holt_sqlite_connection:run(Handle, write, fun(Db) ->
-        Replace = fun({Kind, Mark}) ->
-            [] = query(Db, Delete, [Kind]),
-            [] = query(Db, Insert, [Kind, {blob, Mark}])
-        end,
-        lists:foreach(Replace, Marks)
-    end).
+    [] = query(Db, Delete, [Kind]),
+    [] = query(Db, Insert, [Kind, {blob, Mark}]),
+    ok.

@@ -24,7 +24,8 @@
 -type verdict() :: holt_store_identity:verdict().
 -type event() :: {Subscriber :: pid(), holt_store_identity:event()}.
 %% `name' is the instance whose members are compared.  Only an entity type has `supervisor' and
-%% `index'.  A store is large, so the published copy has none.
+%% `index'.  A store is large, so the published copy has none.  Other nodes read `side', `index' and
+%% `fields' from that ({@link holt_store_fields}).
 -type subscriber() :: #{
     subject := subject(),
     server := atom(),
@@ -35,6 +36,7 @@
     state := holt_store_identity:state(),
     supervisor => atom(),
     index => boolean(),
+    fields := [holt_entity_index:name()],
     store => store()
 }.
 
@@ -72,6 +74,7 @@ subscribe(Subject, #{store := Store, store_check := IsChecked} = Config) ->
         subject => Subject,
         server => Server,
         side => Side,
+        fields => map_get(fields, holt_entity_store:identity(Store)),
         store_check => IsChecked andalso (Side =:= map orelse holt_store_probe:is_offered(Store)),
         is_monitored => is_monitored(Config),
         state => holt_store_identity:new(Side, {0, node()}, last_verdict(Subject))

@@ -38,7 +38,7 @@ defmodule Holt.EntityFeaturesTest do
   end
 
   defmodule Subscription do
-    use Holt.Entity, settle_ms: 1, index: true
+    use Holt.Entity, settle_ms: 1, index: [:customer]
 
     @impl true
     def init(_id), do: {:ok, nil}

@@ -10,7 +10,7 @@ defmodule Holt.EntityQueryTest do
   @guide "docs/guides/queries.md"
 
   defmodule Lot do
-    use Holt.Entity, index: true, settle_ms: 1, store_ms: 30_000
+    use Holt.Entity, index: [:title, :price, :paid?, :at], settle_ms: 1, store_ms: 30_000
 
     def init(_id), do: {:ok, %{}}
     def handle_call({:put, lot}, _from, _old), do: {:reply, :ok, lot}

@@ -38,10 +38,13 @@ defmodule Holt.FeatureDeployTest do
     Lab.await(fn -> unsent(db, :held) == [] end)
 
     # Some of these entities begin on the old node.
-    {[_, new], fifth} = replace(cluster, nodes, [])
+    {[old, new], fifth} = replace(cluster, nodes, [])
     fired = Lab.all(new, {:holt_entity, :fire_alarm}, for(id <- @held, do: [Growing, id, 1]))
     assert Enum.uniq(fired) == [:ok]
     assert failures(third ++ fourth ++ fifth) == []
+
+    assert Test.call(new, :holt_entity, :reindex, [Growing]) == {:error, {:older_members, [old]}}
+    :ok = Test.shutdown(old)
 
     held = [{:held, 2, :ok} | for(id <- @held, do: {id, 1, :ok})]
     results = Enum.concat([held, forward, second, third, fourth, fifth])

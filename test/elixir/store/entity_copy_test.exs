@@ -12,7 +12,7 @@ defmodule Holt.EntityCopyTest do
   @moduletag :capture_log
 
   defmodule Cart do
-    use Holt.Entity, index: true, settle_ms: 1
+    use Holt.Entity, index: [:total], settle_ms: 1
 
     def init(_id), do: {:ok, 0}
     def handle_call({:add, count}, _from, total), do: {:reply, total + count, total + count}

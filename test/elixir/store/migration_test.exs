@@ -14,7 +14,7 @@ defmodule Holt.MigrationTest do
   @version_2 @version_1 ++ ~w(fields id updated_at)
 
   defmodule Lot do
-    use Holt.Entity, index: true, settle_ms: 1, store_ms: 30_000
+    use Holt.Entity, index: [:price], settle_ms: 1, store_ms: 30_000
 
     def init(_id), do: {:ok, %{}}
     def handle_call({:put, lot}, _from, _old), do: {:reply, :ok, lot}

@@ -10,7 +10,7 @@ defmodule Holt.SQLiteTest do
   @guide "docs/guides/sqlite.md"
 
   defmodule Elixir.MyApp.Invoice do
-    use Holt.Entity, index: true, settle_ms: 1, store_ms: 30_000
+    use Holt.Entity, index: [:status, :total], settle_ms: 1, store_ms: 30_000
 
     def init(_id), do: {:ok, %{}}
     def handle_call({:put, invoice}, _from, old), do: {:reply, old, invoice}

@@ -38,7 +38,7 @@ defmodule Holt.StoredFormatsTest do
     for statement <- Holt.Store.Postgres.schema(from: 1, version: 2), do: sql(db, statement)
     :ok = :holt_entity.call(@lot, 2, {:put, %{price: 2}})
     stop_supervised!(:type)
-    start_type(@lot, %{index: true})
+    start_type(@lot, %{index: [:price]})
     assert :holt_entity.reindex(@lot) == :ok
     assert by_price() == lots(2..9)
   end
@@ -47,11 +47,10 @@ defmodule Holt.StoredFormatsTest do
   # 0.5.0 has changed 3 and 4, deleted 6 and created 7, all without their fields.
   test "table 2 keeps its index, and a reindex mends the fields that a rollback left", %{db: db} do
     restore(db, "table_2.sql")
-    start(db, @lot, %{index: true})
+    start(db, @lot, %{index: [:price]})
     assert {{:needs_reindex, :price}, _} = catch_exit(by_price())
-    # Without that check, a query shows the fields as they were stored.
-    :ok = :holt_entity_coverage.accept(@lot, [:any, "price"])
-    assert Enum.take(by_price(), 3) == [{3, %{price: 9}}, {4, %{price: 5}}, {5, %{price: 5}}]
+    stored = "SELECT fields->>'price' FROM holt_store WHERE kind = '#{@lot}' AND fields IS NOT NULL"
+    assert Enum.sort(sql(db, stored)) == [["3"], ["4"], ["5"]]
 
     assert :holt_entity.reindex(@lot) == :ok
     assert Enum.map(by_price(), &elem(&1, 0)) == [4, 5, 7, 3]
@@ -60,7 +59,7 @@ defmodule Holt.StoredFormatsTest do
   @tag extended: true, skip: :holt_ct_release.missing(@previous)
   test "the previous release and this one read each other's index", %{db: db} do
     restore(db, "table_2.sql")
-    start(db, @lot, %{index: true})
+    start(db, @lot, %{index: [:price]})
     :ok = :holt_entity.reindex(@lot)
     :ok = :holt_entity.call(@lot, 4, {:put, %{price: 8}})
     stop_supervised!(:type)
@@ -72,14 +71,14 @@ defmodule Holt.StoredFormatsTest do
     :ok = Test.call(old, :holt_entity, :call, [@lot, 5, {:put, %{price: 10}}])
     :ok = Test.shutdown(old)
 
-    start_type(@lot, %{index: true})
+    start_type(@lot, %{index: [:price]})
     assert List.last(by_price()) == {5, %{price: 10}}
   end
 
   # Release 0.5.0 has refused a change of this entity in between.
   test "a named alarm that 0.6.0 has set runs", %{db: db} do
     restore(db, "table_2.sql")
-    start(db, Growing, %{index: true})
+    start(db, Growing, %{index: [:count]})
     assert :holt_entity.fire_alarm(Growing, 1, :op) == :ok
     assert :holt_entity.peek(Growing, 1) == {:ok, %{ops: [:op], pending: [], fired: [:op]}}
   end

@@ -12,7 +12,8 @@ defmodule Lab.Growing do
   def start_link(store, since) do
     new? = Version.compare("#{Application.spec(:holt, :vsn)}", since) != :lt
     :persistent_term.put({__MODULE__, :new?}, new?)
-    features = [index: true, concurrency: 2, context: [{:holt_context_logger, [:request_id]}]]
+    index = if Application.spec(:holt, :vsn) == ~c"0.11.0", do: true, else: [:count]
+    features = [index: index, concurrency: 2, context: [{:holt_context_logger, [:request_id]}]]
     options = [store: store, poll_ms: 200]
     :holt_entity.start_link(__MODULE__, if(new?, do: features ++ options, else: options))
   end

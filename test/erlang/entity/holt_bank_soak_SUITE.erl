@@ -226,7 +226,7 @@ children(Store, #{db := Db, journal := Journal} = Bank) ->
     Options = #{store => store(Store, Bank), settle_ms => 200, poll_ms => 200},
     [
         holt_ct_postgres:pool(Db),
-        holt_entity:child_spec(?A, Options#{index => true}),
+        holt_entity:child_spec(?A, Options#{index => [balance, is_overdrawn]}),
         holt_entity:child_spec(?S, Options),
         ?A:tellers({journal, Journal})
     ].

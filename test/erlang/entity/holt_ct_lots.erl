@@ -28,7 +28,7 @@ start(Options) ->
     stop(),
     Defaults = #{
         store => holt_ct_postgres:store(#{}),
-        index => true,
+        index => [status, price, title, migrated, loaded, d, v, w],
         settle_ms => 1,
         store_ms => 30000,
         poll_ms => 600000

@@ -286,9 +286,6 @@ unusable_states_are_left_out_and_reported(Config) ->
     put_all([{4, #{note => raise}}, {5, #{v => [list]}}]),
     start(#{version => 2}),
     sql(Config, "UPDATE holt_store SET data = 'x' WHERE id = '1'"),
-    ?assertEqual([1, 2, 3], listed(#{order_by => v})),
-    Page = #{order_by => v, states => true, limit => 1},
-    ?assertEqual({[{3, #{v => 3, migrated => 3}}], none}, holt_entity:list(?LOT, Page)),
     {error, #{count := 4, first := Failed}} = holt_entity:reindex(?LOT),
     ?assertMatch(
         [
@@ -299,7 +296,9 @@ unusable_states_are_left_out_and_reported(Config) ->
         ],
         Failed
     ),
-    ?assertEqual({[3], [1, 2, 3]}, {found(#{migrated => 3}), listed(#{order_by => v})}).
+    ?assertEqual({[3], [1, 2, 3]}, {found(#{migrated => 3}), listed(#{order_by => v})}),
+    Page = #{order_by => v, states => true, limit => 1},
+    ?assertEqual({[{3, #{v => 3, migrated => 3}}], none}, holt_entity:list(?LOT, Page)).
 
 %% The second run writes nothing, whatever the text of a value in `jsonb'.
 reindex_fills_and_repairs_the_fields(Config) ->

@@ -98,7 +98,7 @@ tests_select_values_of_their_type(Config) ->
             {[{v, {'>', 1}}, {v, {'<', 3}}], [2.0]},
             {[{v, nil}, {w, 2}], [nil]},
             {#{v => <<"'; DROP TABLE holt_store; --">>}, []},
-            {#{unknown => 1}, []}
+            {#{title => 1}, []}
         ]
     ].
 
@@ -191,9 +191,10 @@ cursors_are_safe_in_a_url(Config) ->
 
 %% That suite is a store without the optional callbacks.
 index_needs_its_callbacks(Config) ->
-    Plain = [?LOT, #{index => true, store => holt_entity_rows_SUITE}],
+    Bare = [holt_ct_entity, [{index, [v]}]],
+    Plain = [?LOT, #{index => [v], store => holt_entity_rows_SUITE}],
     assert_explained(holt_entity, start_link, Plain, "lacks the callback save/6"),
-    assert_explained(holt_entity, start_link, [holt_ct_entity, [index]], "the callback index/1"),
+    assert_explained(holt_entity, start_link, Bare, "the callback index/1"),
     start(Config, #{index => false}),
     assert_explained(holt_entity, list, [?LOT, #{order_by => v}], "has no index"),
     assert_explained(holt_entity, count, [?LOT, #{where => #{v => 1}}], "has no index"),

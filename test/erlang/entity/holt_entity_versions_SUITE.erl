@@ -89,7 +89,7 @@ migration_stores_the_fields(Config) ->
     holt_ct_lots:migrate(Config, holt_store_postgres:schema(#{from => 1, version => 2})),
     Migrate = fun(Options) ->
         set_version(1),
-        start(Options#{index => true}),
+        start(Options#{index => [migrated]}),
         plant([{a, 1}]),
         set_version(2),
         ?assertEqual(ok, migrate_all()),

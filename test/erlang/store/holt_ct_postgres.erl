@@ -111,6 +111,9 @@ is_upkeep(Sql) ->
 is_signature(Sql) ->
     binary:match(Sql, <<"TABLE renewed">>) =/= nomatch.
 
+%% A query by field tests the marks of its type.
+is_probe(<<"(", _/binary>>) ->
+    false;
 is_probe(Sql) ->
     Parts = [<<"lease_until = now()">>, <<"pg_is_in_recovery">>, <<"lease_until < now()">>],
     binary:match(Sql, [<<"data AS mark">>, <<"$holt_types">> | Parts]) =/= nomatch.

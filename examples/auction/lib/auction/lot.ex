@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 defmodule Auction.Lot do
-  use Holt.Entity, index: true
+  use Holt.Entity, index: [:status, :ends_at]
 
   @impl true
   def init(id) do
