@@ -17,6 +17,7 @@ suite() ->
 all() ->
     OnPostgres = [
         checked_field_costs_no_statement,
+        first_queries_share_one_scan,
         load_may_query_its_type,
         index_is_a_list_of_names,
         unlisted_field_raises_in_every_store,
@@ -180,6 +181,30 @@ checked_field_costs_no_statement(_Config) ->
     1 = holt_entity:count(?LOT, #{where => #{price => 1}}),
     {messages, Messages} = process_info(self(), messages),
     ?assertMatch([_, _, _], [Sql || {statement, Sql} <- Messages]).
+
+%% The first scan waits until all callers have read the marks.
+first_queries_share_one_scan(Config) ->
+    start(#{}),
+    put_all([{a, #{price => 1}}]),
+    remove_marks(Config),
+    start(#{}),
+    1 = holt_entity:count(?LOT),
+    {Reads, Scans} = {counters:new(1, []), counters:new(1, [])},
+    Count = fun(Sql, _Parameters, Run) ->
+        [counters:add(Reads, 1, 1) || nomatch =/= string:find(Sql, "key = column1")],
+        [
+            begin
+                counters:add(Scans, 1, 1),
+                holt_ct:wait_until(fun() -> counters:get(Reads, 1) >= 20 end)
+            end
+         || nomatch =/= string:find(Sql, "fields IS NULL")
+        ],
+        Run()
+    end,
+    ok = holt_ct_postgres:fault({through, Count}),
+    Calls = [holt_ct_writer:spawn_call(fun() -> found(#{price => 1}) end) || _ <- lists:seq(1, 20)],
+    ?assertEqual([[a]], lists:usort(holt_ct_writer:results(Calls))),
+    ?assertEqual(1, counters:get(Scans, 1)).
 
 load_may_query_its_type(_Config) ->
     start(#{index => false}),
