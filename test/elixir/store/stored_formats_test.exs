@@ -63,6 +63,8 @@ defmodule Holt.StoredFormatsTest do
     :ok = :holt_entity.reindex(@lot)
     :ok = :holt_entity.call(@lot, 4, {:put, %{price: 8}})
     stop_supervised!(:type)
+    # The next list is then the first, which a run of the previous release does not drop.
+    sql(db, "DELETE FROM holt_store WHERE kind = '$holt_types'")
 
     children = [:holt_ct_postgres.pool(db), type(@lot, %{index: true})]
     cluster = Lab.cluster(1, children: children, args: :holt_ct_release.args(@previous))

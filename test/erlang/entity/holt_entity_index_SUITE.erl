@@ -412,13 +412,14 @@ plan_of_page(Config, Options) ->
     [{Sql, Parameters}] = [Page || {Text, _} = Page <- Sent, nomatch =:= re:run(Text, "pg_index")],
     explain(Config, Sql, Parameters).
 
+%% It leaves out the type's two marks.
 rows_read(Config, Options) ->
     Counts = "(?:on holt_store(?:_\\d+)? .*actual rows=|Removed by Filter: )(\\d+)",
     lists:sum([
         binary_to_integer(Count)
      || [Line] <- plan_of_page(Config, Options),
         {match, [Count]} <- [re:run(Line, Counts, [{capture, all_but_first, binary}])]
-    ]).
+    ]) - 2.
 
 explain(Config, Sql, Parameters) ->
     Explain = <<"EXPLAIN (ANALYZE, TIMING OFF) ", Sql/binary>>,
