@@ -45,7 +45,8 @@ second_type_is_refused(Config) ->
             assert_refused(#{store => Same, stored_as => ?NAME}, "already stores its states as"),
             stop_all(),
             {ok, _} = start(?CART, #{store => Store}),
-            assert_refused(#{store => Same, stored_as => <<"holt_ct_entity">>}, "holt_ct_entity al"),
+            OwnName = #{store => Same, stored_as => <<"holt_ct_entity">>},
+            assert_refused(OwnName, "holt_ct_entity already stores"),
             stop_all()
         end
      || {Store, Same} <- [

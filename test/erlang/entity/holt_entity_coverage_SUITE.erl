@@ -311,8 +311,8 @@ copy_indexed_row(Count, Config) ->
     ],
     sql(
         [
-            [Numbers, " INSERT INTO holt_store (kind, key, data, fields) SELECT kind, int4send(n),"],
-            " data, fields FROM holt_store, numbers WHERE fields IS NOT NULL"
+            [Numbers, " INSERT INTO holt_store (kind, key, data, fields) SELECT kind,"],
+            " int4send(n), data, fields FROM holt_store, numbers WHERE fields IS NOT NULL"
         ],
         [
             [Numbers, " INSERT INTO holt_store SELECT kind, CAST(char(1) || n AS BLOB), token,"],
