@@ -10,6 +10,7 @@
 -behaviour(gen_server).
 
 -export([submit/4, flush/4, confirm/3, cancel/1, announce/2, abandon/1, read/3, trip_ms/1]).
+-export([progress/1]).
 -export([start_link/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 %% For spawn
 -export([perform/2, await_read/3]).
@@ -115,6 +116,16 @@ trip_ms(Store) ->
         error:badarg -> 0
     end.
 
+%% @doc Returns how many jobs of a type's casts and alarms have begun, and how many wait.
+-spec progress(holt_entity_store:store()) -> {non_neg_integer(), Waiting :: non_neg_integer()}.
+progress(Store) ->
+    #profile{id = Id} = holt_entity_store:profile(Store),
+    try
+        gen_server:call(holt_entity_store:writer(Store), {progress, Id}, infinity)
+    catch
+        exit:_NotStarted -> {0, 0}
+    end.
+
 %% The priority keeps its mailbox short among thousands of busy entities.
 -spec start_link(Name :: atom()) -> gen_server:start_ret().
 start_link(Name) ->
@@ -129,10 +140,12 @@ init(Name) ->
 
 %% @private
 -spec handle_call(term(), gen_server:from(), #data{}) ->
-    {noreply, #data{}} | {reply, {error, unsupported}, #data{}}.
+    {noreply, #data{}} | {reply, term(), #data{}}.
 handle_call({submit, Entity, _, _, #job{number = Number}} = Event, From, Data) ->
     Flushes = maps:put(Entity, {Number, From}, Data#data.flushes),
     {noreply, step(Event, Data#data{flushes = Flushes})};
+handle_call({progress, Store}, _From, #data{core = Core} = Data) ->
+    {reply, holt_writer_core:progress(Store, Core), Data};
 handle_call(_Request, _From, Data) ->
     {reply, {error, unsupported}, Data}.
 
