@@ -63,8 +63,8 @@
 -callback is_outage(Address :: term(), Why :: term()) -> boolean().
 %% For such a target: decides whether a request waits behind its sender's casts, or fails now.
 -callback behind(Address :: term(), Request :: term(), holt_deadline:deadline()) -> wait | result().
-%% For such a target: returns its route in {@link holt_cast_window}.
--callback route(Address :: term()) -> Route :: term().
+%% For such a target: returns the route of a new queue in {@link holt_cast_window}.
+-callback route(Address :: term(), Sender :: pid()) -> Route :: term().
 %% For such a target: does the work of a route's pacer.
 -callback pace(Route :: term()) -> ok.
 %% Returns the instance that the target belongs to.
@@ -82,7 +82,7 @@
 
 %% For a kind that is sent nothing, or whose casts wait in the queues of another.
 -optional_callbacks([message/5, judge/4, cast_request/2, is_moving/1, dropped/3]).
--optional_callbacks([route/1, pace/1]).
+-optional_callbacks([route/2, pace/1]).
 -optional_callbacks([
     is_outage/2, behind/3, dropped_in_stop/2, successors/1, has_peers/1, is_of_test/1
 ]).

@@ -3,12 +3,13 @@
 %% @doc Follows the queued casts to a type through what its entities share, and runs no callback
 %% ({@link holt_cast_window}).
 %%
-%% Casts to active entities share only the store of their node.  The others also share the slots for
-%% activations, and may go to any node.  While no node can use the store, an activation would only
-%% fail, so the pacer of those waits for the end of the outage.
+%% Casts to passive entities share the slots for activations, and the stores of all nodes.  Those to
+%% an active one share only the store of its node.  A pacer waits while none of its nodes can use the
+%% store.  An active entity needs none for a cast that changes nothing, so each sender has a route of
+%% its own to those.
 -module(holt_entity_pacer).
 
--export([route/2, follow/1]).
+-export([route/3, follow/1]).
 %% For other nodes
 -export([await_store/1]).
 
@@ -17,54 +18,50 @@
 %% The couriers get this time to reach the store, which is then looked at in this interval.
 -define(LOOK_MS, 10).
 -define(OUTAGE_MS, 250).
-%% A node that answers no sooner is paced by this time instead.
+%% The longest wait for a store that is not known to be down.
 -define(ANSWER_MS, 60000).
 
--type route() :: {Type :: module(), {active, node()} | passive}.
+-type route() :: {Type :: module(), {active, node(), Sender :: pid()} | passive}.
 
--spec route(module(), Id :: term()) -> route().
-route(Type, Id) ->
+-spec route(module(), Id :: term(), Sender :: pid()) -> route().
+route(Type, Id, Sender) ->
     case holt_nif:whereis(Type, Id) of
-        Pid when is_pid(Pid) -> {Type, {active, node(Pid)}};
+        Pid when is_pid(Pid) -> {Type, {active, node(Pid), Sender}};
         _PassiveOrElsewhere -> {Type, passive}
     end.
 
 %% @doc Returns when the casts that are under way on a route wait only for their own entities.
 -spec follow(route()) -> ok.
-follow({Type, {active, Node}}) ->
+follow({Type, _} = Route) ->
     ok = timer:sleep(?LOOK_MS),
-    _ = await_stores(Type, [Node]),
-    ok;
-follow({Type, passive}) ->
-    ok = timer:sleep(?LOOK_MS),
-    taken = holt_search_slots:take(Type),
-    ok = holt_search_slots:give_back(),
-    await_any_store(Type).
-
--spec await_any_store(module()) -> ok.
-await_any_store(Type) ->
-    case lists:usort(await_stores(Type, hosts(Type))) of
+    ok = await_activations(Route),
+    %% A node that is lost, or runs 0.11.0, has no answer.
+    Answers = holt_remote:multicall(hosts(Route), ?MODULE, await_store, [Type], ?ANSWER_MS),
+    case lists:usort([Answer || {_Node, {ok, Answer}} <- Answers]) of
         [outage] ->
             ok = timer:sleep(?OUTAGE_MS),
-            await_any_store(Type);
+            follow(Route);
         _ServedOrUnknown ->
             ok
     end.
 
--spec hosts(module()) -> [node()].
-hosts(Type) ->
+-spec await_activations(route()) -> ok.
+await_activations({Type, passive}) ->
+    taken = holt_search_slots:take(Type),
+    holt_search_slots:give_back();
+await_activations(_Active) ->
+    ok.
+
+-spec hosts(route()) -> [node()].
+hosts({_Type, {active, Node, _Sender}}) ->
+    [Node];
+hosts({Type, passive}) ->
     Sup = holt_parts:supervisor(Type),
     case holt_nif:is_open(Sup) orelse holt_elsewhere:running(Type) of
         true -> [Node || {_, Node} <- holt_placement:takers(Sup)];
         unknown -> [];
         Nodes -> Nodes
     end.
-
-%% A node that is lost, or runs 0.11.0, has no answer.
--spec await_stores(module(), [node()]) -> [served | outage].
-await_stores(Type, Nodes) ->
-    Answers = holt_remote:multicall(Nodes, ?MODULE, await_store, [Type], ?ANSWER_MS),
-    [Answer || {_Node, {ok, Answer}} <- Answers].
 
 %% @doc Waits until this node's store has begun as many jobs of casts and alarms as wait now.
 -spec await_store(module()) -> served | outage.
