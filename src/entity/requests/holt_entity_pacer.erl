@@ -4,24 +4,26 @@
 %% ({@link holt_cast_window}).
 %%
 %% Casts to passive entities share the slots for activations, and the stores of all nodes.  Those to
-%% an active one share only the store of its node.  A pacer waits while none of its nodes can use the
-%% store.  An active entity needs none for a cast that changes nothing, so each sender has a route of
-%% its own to those.
+%% an active one share only the store of its node.  A pacer waits while none of its nodes can use
+%% the store.  An active entity needs none for a cast that changes nothing, so each sender has a
+%% route of its own to those.
 -module(holt_entity_pacer).
 
 -export([route/3, follow/1]).
 %% For other nodes
--export([await_store/1]).
+-export([progress/1]).
 
 -export_type([route/0]).
 
 %% The couriers get this time to reach the store, which is then looked at in this interval.
 -define(LOOK_MS, 10).
 -define(OUTAGE_MS, 250).
-%% The longest wait for a store that is not known to be down.
--define(ANSWER_MS, 60000).
+%% A node that does not answer in this time is not waited for.
+-define(ANSWER_MS, 1000).
 
 -type route() :: {Type :: module(), {active, node(), Sender :: pid()} | passive}.
+%% The jobs of casts and alarms at a node's store.
+-type progress() :: {Begun :: non_neg_integer(), Waiting :: non_neg_integer()} | outage.
 
 -spec route(module(), Id :: term(), Sender :: pid()) -> route().
 route(Type, Id, Sender) ->
@@ -35,14 +37,13 @@ route(Type, Id, Sender) ->
 follow({Type, _} = Route) ->
     ok = timer:sleep(?LOOK_MS),
     ok = await_activations(Route),
-    %% A node that is lost, or runs 0.11.0, has no answer.
-    Answers = holt_remote:multicall(hosts(Route), ?MODULE, await_store, [Type], ?ANSWER_MS),
-    case lists:usort([Answer || {_Node, {ok, Answer}} <- Answers]) of
+    Marks = ask(hosts(Route), Type),
+    case lists:usort(maps:values(Marks)) of
         [outage] ->
             ok = timer:sleep(?OUTAGE_MS),
             follow(Route);
-        _ServedOrUnknown ->
-            ok
+        _UsableOrUnknown ->
+            await_jobs(Marks, Marks, Type)
     end.
 
 -spec await_activations(route()) -> ok.
@@ -63,28 +64,40 @@ hosts({Type, passive}) ->
         Nodes -> Nodes
     end.
 
-%% @doc Waits until this node's store has begun as many jobs of casts and alarms as wait now.
--spec await_store(module()) -> served | outage.
-await_store(Type) ->
-    case holt_entity_config:find(Type) of
-        #{store := Store} ->
-            {Begun, Waiting} = holt_writer:progress(Store),
-            await_jobs(Begun + Waiting, Store, holt_deadline:new(?ANSWER_MS));
-        {invalid, _} ->
-            served
+%% Waits until each store has begun as many jobs as waited at its mark.
+-spec await_jobs(Marks, Latest :: Marks, module()) -> ok when Marks :: #{node() => progress()}.
+await_jobs(Marks, Latest, Type) ->
+    case [Node || {Node, Now} <- maps:to_list(Latest), is_behind(map_get(Node, Marks), Now)] of
+        [] ->
+            ok;
+        Nodes ->
+            ok = timer:sleep(?LOOK_MS),
+            await_jobs(Marks, ask(Nodes, Type), Type)
     end.
 
--spec await_jobs(Last :: non_neg_integer(), holt_entity_store:store(), holt_deadline:deadline()) ->
-    served | outage.
-await_jobs(Last, Store, Deadline) ->
-    {Begun, Waiting} = holt_writer:progress(Store),
-    IsOver = Begun >= Last orelse Waiting =:= 0 orelse holt_deadline:left(Deadline) =:= 0,
-    case {holt_store_status:is_in_outage(Store), IsOver} of
-        {true, _} ->
-            outage;
-        {false, true} ->
-            served;
-        {false, false} ->
-            ok = timer:sleep(?LOOK_MS),
-            await_jobs(Last, Store, Deadline)
+%% A writer that has restarted counts from 0.
+-spec is_behind(Mark :: progress(), progress()) -> boolean().
+is_behind({First, Waited}, {Begun, Waiting}) ->
+    Waiting > 0 andalso Begun >= First andalso Begun < First + Waited;
+is_behind(_Mark, outage) ->
+    false.
+
+%% A node that is frozen, or runs 0.11.0, has no answer.
+-spec ask([node()], module()) -> #{node() => progress()}.
+ask(Nodes, Type) ->
+    Asked = Nodes -- holt_heartbeat:suspects(),
+    Answers = holt_remote:multicall(Asked, ?MODULE, progress, [Type], ?ANSWER_MS),
+    maps:from_list([{Node, Progress} || {Node, {ok, Progress}} <- Answers]).
+
+%% @private
+-spec progress(module()) -> progress().
+progress(Type) ->
+    case holt_entity_config:find(Type) of
+        #{store := Store} ->
+            case holt_store_status:is_in_outage(Store) of
+                true -> outage;
+                false -> holt_writer:progress(Store)
+            end;
+        {invalid, _} ->
+            {0, 0}
     end.
