@@ -22,6 +22,7 @@ all() ->
     [
         loop_waits_for_the_store_without_processes,
         hung_entities_delay_no_later_cast,
+        queues_without_a_courier_are_passed_on,
         entity_gives_back_its_heap_soon_after_one_request
     ] ++ holt_ct:extended([loop_waits_for_the_end_of_an_outage, stop_delivers_a_loop]).
 
@@ -63,6 +64,22 @@ hung_entities_delay_no_later_cast(_Config) ->
     cast(last, {add, n}),
     await_equal({ok, #{n => 1}}, fun() -> holt_entity:peek(?E, last) end),
     [Pid ! go || Pid <- [received(hanging) || _ <- Ids]].
+
+%% The type runs nowhere, so the window stays full.
+queues_without_a_courier_are_passed_on(_Config) ->
+    [ok = holt_outbox:send({holt_target_entity, {?E, Id}}, job) || Id <- lists:seq(1, 600)],
+    ?assertEqual(600, length(holt_outbox:longest(holt_target_entity, 1000))),
+    PassOn = {holt_recast, pass_on, 1},
+    {module, _} = code:ensure_loaded(holt_recast),
+    1 = erlang:trace_pattern(PassOn, true, []),
+    1 = erlang:trace(whereis(holt_outbox), true, [call]),
+    ok = application:stop(holt),
+    1 = erlang:trace_pattern(PassOn, false, []),
+    {ok, _} = application:ensure_all_started(holt),
+    receive
+        {trace, _, call, {_, pass_on, [Queues]}} ->
+            ?assertEqual(600, length([Target || {Target, [_Cast]} <- Queues]))
+    end.
 
 entity_gives_back_its_heap_soon_after_one_request(_Config) ->
     start(#{}),
