@@ -2,6 +2,10 @@
 %% @private
 %% @doc Decides when an idle entity hibernates.  These functions run in the entity's process.
 %%
+%% One request leaves about ten times as much garbage as a hibernating entity needs, and a job may
+%% reach thousands of entities each second.  So an entity that is new, or has slept for long,
+%% hibernates soon.  Each time that it is woken early, it waits twice as long.
+%%
 %% Hibernation gives back all garbage.  But it copies the whole state, as does the first request
 %% afterwards, which is out of proportion for a small read of a large state.  So a large entity that
 %% has been woken stays awake until it has had no request for almost a minute.
@@ -11,10 +15,13 @@
 %% about as much as the copy.
 -module(holt_entity_hibernation).
 
--export([prepare/1, prolong/1, delay_ms/2]).
+-export([first_idle_ms/0, longest_idle_ms/0, nap/1, idle_ms/2, prepare/1, prolong/1, delay_ms/2]).
 
--export_type([awake/0]).
+-export_type([awake/0, nap/0]).
 
+%% The limits of the time without a message after which an entity counts as idle.
+-define(IDLE_MS_MIN, 50).
+-define(IDLE_MS_MAX, 2000).
 -define(LARGE_WORDS, 4096).
 -define(LARGE_MS, 55000).
 
@@ -26,6 +33,30 @@
 }).
 
 -type awake() :: #awake{} | none.
+-opaque nap() :: {IdleMs :: pos_integer(), IsLongAfter :: holt_deadline:deadline()}.
+
+-spec first_idle_ms() -> pos_integer().
+first_idle_ms() ->
+    ?IDLE_MS_MIN.
+
+-spec longest_idle_ms() -> pos_integer().
+longest_idle_ms() ->
+    ?IDLE_MS_MAX.
+
+%% @doc Notes that an entity hibernates, whose time for that was this.
+-spec nap(IdleMs :: pos_integer()) -> nap().
+nap(IdleMs) ->
+    {IdleMs, holt_deadline:new(?IDLE_MS_MAX)}.
+
+%% @doc Returns after what time without a message an entity that has just been woken is idle.
+-spec idle_ms(nap(), awake()) -> pos_integer().
+idle_ms(_Nap, #awake{}) ->
+    ?IDLE_MS_MAX;
+idle_ms({IdleMs, IsLongAfter}, none) ->
+    case holt_deadline:left(IsLongAfter) of
+        0 -> ?IDLE_MS_MIN;
+        _ -> min(2 * IdleMs, ?IDLE_MS_MAX)
+    end.
 
 %% @doc Returns the terms on which an entity that is about to hibernate stays awake afterwards.
 %% It has to measure itself now, since the message that wakes it may be large.

@@ -9,15 +9,12 @@
 %% save that is slow or fails must not abort the upgrade.
 -module(holt_entity_loop).
 
--compile({inline, [continue/3, loop/3, prolong/1]}).
+-compile({inline, [continue/4, loop/4, prolong/1]}).
 
 -export([enter/2]).
 %% For hibernate and sys
--export([wake/3, system_continue/3, system_terminate/4, system_code_change/4]).
+-export([wake/4, system_continue/3, system_terminate/4, system_code_change/4]).
 -export([system_get_state/1, system_replace_state/2, format_status/2]).
-
-%% An entity that has had no message for so long counts as idle.
--define(IDLE_MS, 2000).
 
 -type server() :: holt_entity_server:server().
 -type debug() :: [sys:dbg_opt()].
@@ -34,19 +31,19 @@
 
 -spec enter(Parent :: pid(), server()) -> no_return().
 enter(Parent, Server) ->
-    loop(Parent, Server, none).
+    loop(Parent, Server, none, holt_entity_hibernation:first_idle_ms()).
 
 %% @private
--spec wake(Parent :: pid(), server(), awake()) -> no_return().
-wake(Parent, Server, Awake) ->
-    loop(Parent, Server, Awake).
+-spec wake(Parent :: pid(), server(), awake(), holt_entity_hibernation:nap()) -> no_return().
+wake(Parent, Server, Awake, Nap) ->
+    loop(Parent, Server, Awake, holt_entity_hibernation:idle_ms(Nap, Awake)).
 
--spec loop(Parent :: pid(), server(), awake()) -> no_return().
-loop(Parent, Server, Awake) ->
-    loop(Parent, Server, Awake, ?IDLE_MS).
+-spec loop(Parent :: pid(), server(), awake(), IdleMs :: pos_integer()) -> no_return().
+loop(Parent, Server, Awake, IdleMs) ->
+    loop(Parent, Server, Awake, IdleMs, IdleMs).
 
--spec loop(Parent :: pid(), server(), awake(), Ms :: pos_integer()) -> no_return().
-loop(Parent, Server, Awake, Ms) ->
+-spec loop(pid(), server(), awake(), IdleMs :: pos_integer(), Ms :: pos_integer()) -> no_return().
+loop(Parent, Server, Awake, IdleMs, Ms) ->
     receive
         {system, From, Request} ->
             Debug = holt_entity_server:debug(Server),
@@ -58,16 +55,16 @@ loop(Parent, Server, Awake, Ms) ->
             case holt_entity_relup:postpones(Request, holt_entity_server:config(Server)) of
                 true ->
                     ok = gen:reply(From, {error, delayed}),
-                    loop(Parent, Server, Awake);
+                    loop(Parent, Server, Awake, IdleMs);
                 false ->
-                    continue(Parent, holt_entity_server:serve(Call, Server), prolong(Awake))
+                    continue(Parent, holt_entity_server:serve(Call, Server), prolong(Awake), IdleMs)
             end;
         Message ->
-            continue(Parent, holt_entity_server:serve(Message, Server), Awake)
+            continue(Parent, holt_entity_server:serve(Message, Server), Awake, IdleMs)
     after Ms ->
         case holt_entity_hibernation:delay_ms(Awake, Server) of
-            0 -> hibernate(Parent, Server, holt_entity_hibernation:prepare(Server));
-            Left -> loop(Parent, Server, Awake, Left)
+            0 -> hibernate(Parent, Server, holt_entity_hibernation:prepare(Server), IdleMs);
+            Left -> loop(Parent, Server, Awake, IdleMs, Left)
         end
     end.
 
@@ -76,9 +73,9 @@ loop(Parent, Server, Awake, Ms) ->
 prolong(none) -> none;
 prolong(Awake) -> holt_entity_hibernation:prolong(Awake).
 
--spec hibernate(Parent :: pid(), server(), awake()) -> no_return().
-hibernate(Parent, Server, Awake) ->
-    erlang:hibernate(?MODULE, wake, [Parent, Server, Awake]).
+-spec hibernate(Parent :: pid(), server(), awake(), IdleMs :: pos_integer()) -> no_return().
+hibernate(Parent, Server, Awake, IdleMs) ->
+    erlang:hibernate(?MODULE, wake, [Parent, Server, Awake, holt_entity_hibernation:nap(IdleMs)]).
 
 %% `sys' ends a suspended process on an exit signal from the stopper.  That would abort an upgrade,
 %% so the host's signal then waits in the mailbox.
@@ -110,11 +107,11 @@ run_after_save(#{name := Module}, Server) ->
         false -> Server
     end.
 
--spec continue(Parent :: pid(), server(), awake()) -> no_return().
-continue(Parent, Server, Awake) ->
+-spec continue(Parent :: pid(), server(), awake(), IdleMs :: pos_integer()) -> no_return().
+continue(Parent, Server, Awake, IdleMs) ->
     case holt_entity_server:next(Server) of
-        wait -> loop(Parent, Server, Awake);
-        {hibernate, Next} -> hibernate(Parent, Next, none);
+        wait -> loop(Parent, Server, Awake, IdleMs);
+        {hibernate, Next} -> hibernate(Parent, Next, none, IdleMs);
         {exit, Reason} -> holt_entity_server:terminate(Reason, Server)
     end.
 
@@ -123,9 +120,10 @@ continue(Parent, Server, Awake) ->
 system_continue(_Stopper, Debug, #paused{server = Before, parent = Parent} = Paused) ->
     ok = follow_code(Paused),
     Server = holt_entity_server:set_debug(Debug, Before),
+    IdleMs = holt_entity_hibernation:longest_idle_ms(),
     case Paused#paused.converted of
-        {ok, Value} -> continue(Parent, holt_entity_server:convert(Value, Server), none);
-        none -> continue(Parent, Server, none)
+        {ok, Value} -> continue(Parent, holt_entity_server:convert(Value, Server), none, IdleMs);
+        none -> continue(Parent, Server, none, IdleMs)
     end.
 
 %% @private
