@@ -5,7 +5,9 @@
 -define(HOLT_BADARG_HRL, true).
 
 %% The arguments are those of the function it stands in.
--define(BADARG(Cause, Arguments), erlang:error(badarg, Arguments, holt_error:info(Cause))).
+-define(BADARG(Cause, Arguments),
+    erlang:error(badarg, holt_size:abridge(Arguments), holt_error:info(Cause))
+).
 
 %% What is no answer is a wrong argument.  Once in a function.
 -define(ANSWER(Result, Arguments),
@@ -17,7 +19,7 @@
 
 %% These also name the child to add, if the registry does not run.
 -define(NO_REGISTRY(Registry, Arguments),
-    erlang:error(badarg, Arguments, holt_error:no_registry(Registry))
+    erlang:error(badarg, holt_size:abridge(Arguments), holt_error:no_registry(Registry))
 ).
 -define(IN_REGISTRY(Result, Registry, Arguments),
     case Result of

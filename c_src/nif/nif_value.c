@@ -51,3 +51,16 @@ nif_check_value(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   }
   return has_negative_zero(&value) ? nif_atoms.negative_zero : nif_atoms.ok;
 }
+
+ERL_NIF_TERM
+nif_value_bytes_max(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+{
+  (void)argc;
+  struct nif_instance *const instance = nif_instance_get(env, argv[0]);
+  if (instance == nullptr) {
+    return nif_invalid(env, nif_atoms.no_instance);
+  }
+  const size_t bytes = instance->tuning.value_bytes_max;
+  nif_instance_put(instance);
+  return enif_make_uint64(env, bytes);
+}

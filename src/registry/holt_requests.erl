@@ -147,7 +147,7 @@ update(Name, Key, Pid, Fun) ->
                     %% Writing the placeholder would replace the value that it stands for.
                     {ok, Old, Old};
                 New ->
-                    case store(Name, Key, Pid, Fetched, holt_value:encode(New)) of
+                    case store(Name, Key, Pid, Fetched, holt_value:encode(Name, New)) of
                         ok -> {ok, New, Old};
                         changed -> update(Name, Key, Pid, Fun);
                         none -> error;
@@ -160,8 +160,12 @@ update(Name, Key, Pid, Fun) ->
     end.
 
 %% An unchanged value is not written: it causes neither a delta nor an event.
--spec store(atom(), term(), pid(), {binary(), Token :: term()}, binary()) ->
-    ok | changed | none | {error, term()} | holt_nif:invalid().
+-spec store(atom(), term(), pid(), {binary(), Token :: term()}, Encoded) ->
+    ok | changed | none | {error, term()} | holt_nif:invalid()
+when
+    Encoded :: binary() | holt_value:refusal() | holt_nif:invalid().
+store(_Name, _Key, _Pid, _Fetched, {_, _} = Refused) ->
+    Refused;
 store(Name, Key, Pid, {Value, _Token} = Fetched, Value) ->
     case holt_nif:fetch(Name, Key, Pid) of
         Fetched -> ok;

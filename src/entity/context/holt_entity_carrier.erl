@@ -95,7 +95,7 @@ capture(Function, Modules, Config) ->
 checked(none, _Module, _Function, _Config) ->
     [];
 checked({ok, Term}, Module, Function, Config) ->
-    case erlang:external_size(Term) of
+    case holt_size:estimate(Term, ?BYTES_MAX) of
         Bytes when Bytes =< ?BYTES_MAX -> [Term];
         Bytes -> failed(Module, Function, {context_too_large, Bytes, ?BYTES_MAX}, Config)
     end;

@@ -18,9 +18,14 @@
 %% @doc Like {@link encode/1} for the id of an entity, which is also the name of its process.
 -spec of_id(term()) -> binary() | {invalid, unstorable() | key_too_deep}.
 of_id(Id) ->
-    case fits(Id, ?DEPTH_MAX) of
-        true -> encode(Id);
-        false -> {invalid, key_too_deep}
+    case holt_size:check(Id, ?BYTES_MAX) of
+        ok ->
+            case fits(Id, ?DEPTH_MAX) of
+                true -> to_key(Id);
+                false -> {invalid, key_too_deep}
+            end;
+        {too_large, Bytes} ->
+            {invalid, {id_too_large, Bytes, ?BYTES_MAX}}
     end.
 
 %% An empty container takes no level, and nor does the tail of a list.
@@ -36,6 +41,13 @@ all_fit(Tail, Levels) -> fits(Tail, Levels).
 
 -spec encode(term()) -> binary() | {invalid, unstorable()}.
 encode(Id) ->
+    case holt_size:check(Id, ?BYTES_MAX) of
+        ok -> to_key(Id);
+        {too_large, Bytes} -> {invalid, {id_too_large, Bytes, ?BYTES_MAX}}
+    end.
+
+-spec to_key(term()) -> binary() | {invalid, unstorable()}.
+to_key(Id) ->
     try iolist_to_binary(bytes(Id)) of
         Key when byte_size(Key) =< ?BYTES_MAX -> Key;
         Key -> {invalid, {id_too_large, byte_size(Key), ?BYTES_MAX}}

@@ -14,11 +14,17 @@
 -define(STANDARD, [id, start, restart, shutdown, type, modules]).
 
 %% @doc Adds the extra keys of a specification to the new child that was made from it.
--spec store(Spec :: map(), Child :: map()) -> map().
+%% Keys that are too large for the record still reach the first placement, within the highest limit.
+-spec store(Spec :: map(), Child :: map()) -> {ok, map()} | holt_size:too_large().
 store(Spec, Child) ->
     case maps:without(?STANDARD, Spec) of
-        Extra when map_size(Extra) =:= 0 -> Child;
-        Extra -> Child#{groups => [{'$holt_extra', term_to_binary(Extra)}]}
+        Extra when map_size(Extra) =:= 0 ->
+            {ok, Child};
+        Extra ->
+            case holt_size:check(Extra, holt_value:bytes_limit()) of
+                ok -> {ok, Child#{groups => [{'$holt_extra', term_to_binary(Extra)}]}};
+                TooLarge -> TooLarge
+            end
     end.
 
 %% @doc Returns the extra keys of a child, as the user gave them.

@@ -59,6 +59,10 @@ pack(Keys, Sets) ->
         false -> <<<<Hash:32>> || Hash <- Hashes>>
     end.
 
+%% A read is noted before the map refuses its key, and hashing that might never end.
 -spec hash(Key :: term()) -> hash().
 hash(Key) ->
-    erlang:phash2(Key, 1 bsl 32).
+    case holt_size:may_be_key(Key) of
+        true -> erlang:phash2(Key, 1 bsl 32);
+        false -> 0
+    end.

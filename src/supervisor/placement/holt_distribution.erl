@@ -107,9 +107,10 @@ is_module(Distribution) ->
 %% @doc Parses a specification, and keeps its extra keys if a module could read them.
 -spec parse_child(Spec :: term(), holt_children:config()) ->
     {ok, Id :: term(), holt_child:child()} | {error, holt_child:refusal()}.
-parse_child(Spec, #{ids := Ids, distribution := Distribution, names := Names}) ->
+parse_child(Spec, #{ids := Ids, distribution := Distribution, names := Names} = Config) ->
     AreRead = Names =:= none andalso is_module(Distribution),
-    holt_child:parse(Spec, #{ids => Ids, extra_keys => AreRead}).
+    Max = map_get(spec_bytes_max, Config),
+    holt_child:parse(Spec, #{ids => Ids, extra_keys => AreRead, spec_bytes_max => Max}).
 
 %% @private
 %% @doc Have the native code know without whom nothing runs: when a supervisor starts, and whenever

@@ -398,7 +398,7 @@ wrong_use_names_the_argument(Config) ->
     Says(2, "not an id", fun() -> call({self()}, get) end),
     Says(2, "not an id", fun() -> call(fun erlang:node/0, get) end),
     Says(2, "not an id", fun() -> holt_entity:cast(?E, make_ref(), get) end),
-    Says(2, "the id takes 3005 bytes", fun() -> call(<<0:24000>>, get) end),
+    Says(2, "the id takes at least 3005 bytes", fun() -> call(<<0:24000>>, get) end),
     Says(4, "the option retry must be", fun() -> holt_entity:call(?E, a, get, #{retry => 3}) end),
     Says(4, "the option timeout must be", fun() -> holt_entity:call(?E, a, get, -1) end),
     Says(general, "the caller is not an entity", fun holt_entity:id/0),

@@ -240,9 +240,8 @@ wrong_use_says_what_is_wrong(Config) ->
         {2, "the key is nested more than 64 levels deep", fun() -> holt_crdt:put(Map, Deep, 1) end},
         {2, "the encoded key exceeds the map's key_bytes_max; shorten it or raise the limit",
             fun() -> holt_crdt:put(Map, Large, 1) end},
-        {3, "the value takes 1006 bytes, more than the map's value_bytes_max of 1000", fun() ->
-            holt_crdt:put(Map, key, Large)
-        end},
+        {3, "the value takes at least 1006 bytes, more than the map's value_bytes_max of 1000",
+            fun() -> holt_crdt:put(Map, key, Large) end},
         {2, "not a fun of two arguments", fun() -> holt_crdt:fold(Map, Fun, 1) end},
         {2, "not a filter: all, {key, Key} or {prefix, Binary}", fun() ->
             holt_crdt:subscribe(Map, {prefix, a})

@@ -89,8 +89,8 @@ wrong_use_says_what_is_wrong(Config) ->
         {2, "a key cannot hold a fun", meta, [Reg, Fun]},
         {2, "a key cannot hold a fun", put_meta, [Reg, Fun, 1]},
         {2, "a key cannot hold a fun", delete_meta, [Reg, Fun]},
-        {3, "the value takes 106 bytes, more than the registry's value_bytes_max of 100", put_meta,
-            [Reg, key, Large]}
+        {3, "the value takes at least 106 bytes, more than the registry's value_bytes_max of 100",
+            put_meta, [Reg, key, Large]}
     ],
     _ = [
         ?assertEqual([{At, Text}], Badarg(Name, Arguments))

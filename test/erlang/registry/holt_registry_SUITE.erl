@@ -238,7 +238,8 @@ wrong_use_says_what_is_wrong(Config) ->
     Large = binary:copy(<<"x">>, 9000),
     Deep = lists:foldl(fun(_, Key) -> {Key} end, key, lists:seq(1, 4000)),
     ValueTooLarge =
-        "the value takes 1048582 bytes, more than the registry's value_bytes_max of 1048576",
+        "the value takes at least 1048582 bytes, "
+        "more than the registry's value_bytes_max of 1048576",
     Value = binary:copy(<<"x">>, 1048576),
     dead = dead(Dead = spawn(fun() -> ok end)),
     Remote = remote_pid(),
