@@ -534,7 +534,7 @@ struct scan {
 };
 
 /* all | terms | bare | keys | {prefix | terms, Bin} |
- * {sieve, terms | mixed | bare, Bin}. */
+ * {sieve, terms | bare | FieldsBin, Bin}. */
 static bool
 filter_of(ErlNifEnv *env, ERL_NIF_TERM term, struct scan *scan)
 {
@@ -604,6 +604,8 @@ list_name(void *user, const struct holt_view *view)
       (!view->local && !nif_view_found(env, list->instance, view))) {
     return true;
   }
+  struct nif_trimmed trimmed;
+  view = nif_sieve_trim(&scan->sieve, &list->values, view, &trimmed);
   if (!scan->bare && nif_scan_is_full(list, view)) {
     list->heavy = true;
     return true;
@@ -673,7 +675,7 @@ nif_next(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   }
   nif_list_init(&scan.base.list, env, instance);
   scan.base.list.values.terms = scan.terms;
-  scan.base.list.values.small_only = scan.sieve.small_only;
+  scan.base.list.values.small_only = scan.sieve.has_fields;
   scan.base.step = scan_step;
   answer =
     nif_scan_answer(&scan.base, instance, cursor, "next", nif_next, argc, argv);

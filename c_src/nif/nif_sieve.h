@@ -13,19 +13,31 @@
 #include "nif_call.h"
 
 struct nif_sieve {
-  ErlNifBinary tests; /* Empty: none. */
-  bool bare;          /* The values are not wanted. */
-  bool small_only;    /* Only the small ones are wanted as terms. */
+  ErlNifBinary tests;  /* Empty: none. */
+  bool bare;           /* The values are not wanted. */
+  bool has_fields;     /* Of a map, only some fields are wanted: */
+  ErlNifBinary fields; /* the tests of their keys. */
 };
 
-/* Reads {sieve, terms | mixed | bare, Bin}. */
+/* Reads {sieve, terms | bare | FieldsBin, Bin}. */
 bool nif_sieve_of(ErlNifEnv *env, ERL_NIF_TERM term, struct nif_sieve *sieve);
 
-/* Returns false only if the row fails every clause.  It reads more than the
- * start of a value only if the call has room to decode it, and uses up that
- * room when it rejects the row. */
+/* Returns false only if the row fails every clause.  A test passes if the call
+ * has too few steps left for it. */
 bool nif_sieve_passes(const struct nif_sieve *sieve, struct nif_values *values,
                       const struct holt_view *view);
+
+/* A row with only the wanted fields of its value. */
+struct nif_trimmed {
+  struct holt_view view;
+  uint8_t value[2048];
+};
+
+/* Returns the view in *trimmed, or the given one if it cannot be trimmed. */
+const struct holt_view *nif_sieve_trim(const struct nif_sieve *sieve,
+                                       struct nif_values *values,
+                                       const struct holt_view *view,
+                                       struct nif_trimmed *trimmed);
 
 ERL_NIF_TERM nif_may_match(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]);
 ERL_NIF_TERM nif_with_fields(ErlNifEnv *env, int argc,

@@ -19,6 +19,8 @@
  * which needs no order: each change takes the old row off and adds the new. */
 #include <string.h>
 
+#include <holt/spans.h>
+
 #include "base/mutant.h"
 #include "store/rows_state.h"
 
@@ -30,9 +32,10 @@ static const struct holt_hash_seed fingerprint_seed = {
 };
 
 /* Before the bytes of a value: the size, and, with HOLT_ROW_REPLACES, actor and
- * birth. */
+ * birth.  Then the spans, if it has any, at a multiple of eight bytes. */
 #define VALUE_HEAD sizeof(uint32_t)
 #define VALUE_REPLACED (2 * sizeof(uint64_t))
+#define VALUE_PADDING (sizeof(struct holt_span) - VALUE_HEAD)
 
 /*--------------------------------------------------------------------
  * The store */
@@ -96,11 +99,38 @@ holt_row_key(const struct holt_rows *rows, const struct holt_row *row,
   return (const uint8_t *)(links + 3);
 }
 
+/* Only names are queried by their values. */
+static size_t
+spans_size(const struct holt_rows *rows, size_t value_size)
+{
+  const size_t count = holt_spans_count(value_size);
+  return count > 0 && (rows->kind == HOLT_KIND_UNIQUE ||
+                       rows->kind == HOLT_KIND_DUPLICATE)
+           ? count * sizeof(struct holt_span)
+           : 0;
+}
+
 /* Bytes of the head of the value of a row. */
 static size_t
-value_head(unsigned flags)
+value_head(const struct holt_rows *rows, unsigned flags, size_t value_size)
 {
-  return VALUE_HEAD + ((flags & HOLT_ROW_REPLACES) != 0 ? VALUE_REPLACED : 0);
+  const size_t spans = spans_size(rows, value_size);
+  return VALUE_HEAD + ((flags & HOLT_ROW_REPLACES) != 0 ? VALUE_REPLACED : 0) +
+         (spans > 0 ? VALUE_PADDING + spans : 0);
+}
+
+static struct holt_span *
+row_spans(const struct holt_rows *rows, const struct holt_row *row,
+          size_t value_size)
+{
+  const size_t size = spans_size(rows, value_size);
+  if (size == 0) {
+    return nullptr;
+  }
+  uint8_t *const block = holt_slab_at(&rows->slab, row->value);
+  void *const spans =
+    block + value_head(rows, holt__row_flags(row), value_size) - size;
+  return spans;
 }
 
 const uint8_t *
@@ -115,7 +145,9 @@ holt_row_value(const struct holt_rows *rows, const struct holt_row *row,
   uint32_t value_size;
   memcpy(&value_size, block, sizeof value_size);
   *size = value_size;
-  return value_size == 0 ? NULL : block + value_head(holt__row_flags(row));
+  return value_size == 0
+           ? NULL
+           : block + value_head(rows, holt__row_flags(row), value_size);
 }
 
 /* The registration whose place the row takes, or zeros. */
@@ -170,6 +202,7 @@ holt_row_view(const struct holt_rows *rows, const struct holt_row *row,
                         .key_size = 0,
                         .value = NULL,
                         .value_size = 0,
+                        .spans = nullptr,
                         .actor = actor->id,
                         .seq = holt_row_seq(row),
                         .birth = holt_row_birth(row),
@@ -185,6 +218,7 @@ holt_row_view(const struct holt_rows *rows, const struct holt_row *row,
                         .serial = local != NULL ? local->serial : row->serial };
   view->key = holt_row_key(rows, row, &view->key_size);
   view->value = holt_row_value(rows, row, &view->value_size);
+  view->spans = row_spans(rows, row, view->value_size);
 }
 
 void
@@ -350,7 +384,7 @@ put_value(struct holt_rows *rows, const struct holt_row_spec *spec,
     return 0;
   }
   holt_assert(spec->value_size < UINT32_MAX - VALUE_HEAD - VALUE_REPLACED);
-  const size_t head = value_head(spec->flags);
+  const size_t head = value_head(rows, spec->flags, spec->value_size);
   const int rv =
     holt__block_new(rows, head + spec->value_size, HOLT_BLOCK_ANY, &put->value);
   if (rv != 0) {
@@ -363,6 +397,10 @@ put_value(struct holt_rows *rows, const struct holt_row_spec *spec,
     memcpy(block + VALUE_HEAD, &spec->replaces_actor, sizeof(uint64_t));
     memcpy(block + VALUE_HEAD + sizeof(uint64_t), &spec->replaces_birth,
            sizeof(uint64_t));
+  }
+  const size_t spans = spans_size(rows, size);
+  if (spans > 0) {
+    memset(block + head - spans, 0, spans);
   }
   if (size > 0) {
     memcpy(block + head, spec->value, size);

@@ -17,6 +17,7 @@
   XX(buf)                                                                      \
   XX(hash)                                                                     \
   XX(ring)                                                                     \
+  XX(spans)                                                                    \
   XX(slab)                                                                     \
   XX(index)                                                                    \
   XX(etf)                                                                      \

@@ -13,6 +13,8 @@ all() ->
         random_queries_agree_with_ets,
         only_matching_values_are_decoded,
         only_used_fields_are_decoded,
+        later_queries_jump_over_large_fields,
+        changed_value_is_walked_again,
         values_need_no_dirty_scheduler_each,
         one_holder_is_read_without_the_others,
         pids_of_other_instances_are_found
@@ -92,9 +94,51 @@ only_used_fields_are_decoded(_Config) ->
     lists:foreach(
         fun(Query) ->
             {?ENTRIES, Sizes} = decoding(Query),
-            ?assertMatch({?ENTRIES, Bytes} when Bytes < 50, {length(Sizes), lists:max(Sizes)})
+            ?assertEqual([], [Bytes || Bytes <- Sizes, Bytes >= 50])
         end,
         Queries
+    ).
+
+%% A call steps over a limited number of tokens, so the number of calls shows how many a query reads.
+later_queries_jump_over_large_fields(_Config) ->
+    Rows = [#{id => N, tag => <<"abc">>, at => N / 2} || N <- lists:seq(1, 300)],
+    Fields = [Rows, binary:copy(<<"x">>, 10000), maps:from_list(lists:enumerate(Rows))],
+    _ = [
+        {ok, _} = holt_registry:register(Name, Key, #{1 => Field, 2 => Rows, role => {Kind, N}})
+     || {Kind, Field} <- lists:enumerate(Fields),
+        N <- lists:seq(1, ?ENTRIES),
+        {Name, Key} <- [{large_unique, {Kind, N}}, {large_duplicate, topic}]
+    ],
+    Pattern = #{role => {'$1', 7}},
+    Select = fun(Name, Key) ->
+        fun() -> lists:sort(holt_registry:select(Name, [{{Key, '_', Pattern}, [], ['$1']}])) end
+    end,
+    lists:foreach(
+        fun({Read, Query}) ->
+            %% A scan that runs out of steps leaves some rows to a later query.
+            _ = [?assertEqual([1, 2, 3], Query()) || _ <- lists:seq(1, 8)],
+            {[1, 2, 3], Copies} = traced({holt_nif, may_match, 2}, Query),
+            ?assertEqual(0, length(Copies)),
+            %% A group is read in slices of 64.
+            ?assertMatch({[1, 2, 3], Calls} when length(Calls) =< 20, traced(Read, Query))
+        end,
+        [
+            {{holt_nif, next, 3}, Select(large_unique, '_')},
+            {{holt_nif, rows, 6}, Select(large_duplicate, topic)}
+        ]
+    ).
+
+%% The first field begins where it did, and is longer each time.  In the end no call can walk it.
+changed_value_is_walked_again(_Config) ->
+    {ok, _} = holt_registry:register(large_unique, key, none),
+    lists:foreach(
+        fun(Length) ->
+            Value = #{1 => lists:duplicate(Length, {a}), role => Length},
+            {Value, _} = holt_registry:update_value(large_unique, key, fun(_) -> Value end),
+            Spec = [{{'_', '_', #{role => '$1'}}, [{'=:=', '$1', Length}], ['$1']}],
+            [?assertEqual([Length], holt_registry:select(large_unique, Spec)) || _ <- [1, 2]]
+        end,
+        [300, 301, 302, 2000, 20000, 100000]
     ).
 
 %% The native code reads 16 KiB of a value, which end at each byte of the fields in turn.

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include <CUnit/CUnit.h>
+#include <holt/spans.h>
 
 #include "prng.h"
 #include "support/rows_fixture.h"
@@ -856,6 +857,48 @@ prop_rows_equal_model(void)
   CU_ASSERT(good);
 }
 
+static struct holt_view
+put_and_view(struct fixture *f, const struct holt_row_spec *spec)
+{
+  uint32_t row;
+  struct holt_view view;
+  CU_ASSERT_EQUAL_FATAL(holt_rows_put(&f->rows, f->seven, spec, &row), 0);
+  holt_row_view(&f->rows, holt_row_at(&f->rows, row), &view);
+  return view;
+}
+
+/* Each size is put in the place of the last, whose slots are all in use. */
+static void
+spans_are_empty_after_a_put_and_apart_from_the_value(void)
+{
+  static uint8_t value[20000];
+  memset(value, 0xa5, sizeof value);
+  for (unsigned replaces = 0; replaces < 2; replaces++) {
+    struct fixture f;
+    fixture_init(&f, HOLT_KIND_UNIQUE);
+    struct holt_row_spec spec = spec_of(1, 1, "x", 1);
+    spec.flags = replaces != 0 ? HOLT_ROW_REPLACES : 0;
+    spec.replaces_actor = replaces;
+    spec.replaces_birth = replaces;
+    spec.value = value;
+    CU_ASSERT_PTR_NULL(put_and_view(&f, &spec).spans);
+    for (spec.value_size = 1024; spec.value_size < sizeof value;
+         spec.value_size += 97) {
+      spec.seq++;
+      const struct holt_view view = put_and_view(&f, &spec);
+      const size_t count = holt_spans_count(view.value_size);
+      CU_ASSERT_PTR_NOT_NULL_FATAL(view.spans);
+      CU_ASSERT_EQUAL((uintptr_t)view.spans % alignof(struct holt_span), 0);
+      for (uint32_t start = 0; start < count; start++) {
+        CU_ASSERT_EQUAL(holt_spans_find(view.spans, count, start), 0);
+        holt_spans_note(view.spans, count, start, start + 1);
+      }
+      CU_ASSERT_EQUAL(memcmp(view.value, value, spec.value_size), 0);
+    }
+    fixture_deinit(&f);
+  }
+}
+
 void test_rows_suite(void);
 
 void
@@ -869,5 +912,6 @@ test_rows_suite(void)
   CU_ADD_TEST(suite, epochs_make_rows_stale);
   CU_ADD_TEST(suite, places_outlive_other_puts);
   CU_ADD_TEST(suite, puts_with_each_request_refused_change_nothing);
+  CU_ADD_TEST(suite, spans_are_empty_after_a_put_and_apart_from_the_value);
   CU_ADD_TEST(suite, prop_rows_equal_model);
 }
