@@ -7,9 +7,9 @@
  * there.
  *
  * The slots are local, and are empty after each write.  The value's bytes stay
- * as they were written, so peers and snapshots see nothing of this.
+ * as they were written, so peers and snapshots see nothing of this.  The core
+ * only provides the slots, and its host uses them.
  *
- * Cost:    a look at each slot.
  * Memory:  none below 1 KiB, then 8 bytes per 512, up to 128.
  * Threads: any reader of the value.  A slot is one word and is true by itself,
  *          so a race can only lose a span or note it twice.
@@ -19,8 +19,6 @@
 
 #include <stddef.h>
 #include <stdint.h>
-
-#include <holt/error.h>
 
 /* The offsets of a part's start and end.  0: empty. */
 struct holt_span {
@@ -40,14 +38,5 @@ holt_spans_count(size_t value_size)
   const size_t count = value_size / slot_bytes;
   return count < slots_max ? count : slots_max;
 }
-
-/* The end of the part that begins at this offset, or 0 if it is not known. */
-HOLT_API uint32_t holt_spans_find(const struct holt_span *spans, size_t count,
-                                  uint32_t start);
-
-/* Notes a part.  If no slot is empty, it replaces the shortest part, provided
- * that it is longer. */
-HOLT_API void holt_spans_note(struct holt_span *spans, size_t count,
-                              uint32_t start, uint32_t end);
 
 #endif /* HOLT_SPANS_H */

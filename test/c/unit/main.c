@@ -17,7 +17,6 @@
   XX(buf)                                                                      \
   XX(hash)                                                                     \
   XX(ring)                                                                     \
-  XX(spans)                                                                    \
   XX(slab)                                                                     \
   XX(index)                                                                    \
   XX(etf)                                                                      \

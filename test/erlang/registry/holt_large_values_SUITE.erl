@@ -15,6 +15,7 @@ all() ->
         only_used_fields_are_decoded,
         later_queries_jump_over_large_fields,
         changed_value_is_walked_again,
+        more_large_fields_than_slots,
         values_need_no_dirty_scheduler_each,
         one_holder_is_read_without_the_others,
         pids_of_other_instances_are_found
@@ -99,7 +100,7 @@ only_used_fields_are_decoded(_Config) ->
         Queries
     ).
 
-%% A call steps over a limited number of tokens, so the number of calls shows how many a query reads.
+%% A call steps over a limited number of tokens, so the number of calls shows what a query reads.
 later_queries_jump_over_large_fields(_Config) ->
     Rows = [#{id => N, tag => <<"abc">>, at => N / 2} || N <- lists:seq(1, 300)],
     Fields = [Rows, binary:copy(<<"x">>, 10000), maps:from_list(lists:enumerate(Rows))],
@@ -140,6 +141,15 @@ changed_value_is_walked_again(_Config) ->
         end,
         [300, 301, 302, 2000, 20000, 100000]
     ).
+
+%% A value has at most 16 slots.  The longest field comes last, and must get one.
+more_large_fields_than_slots(_Config) ->
+    Short = maps:from_keys(lists:seq(1, 20), lists:duplicate(20, a)),
+    Value = Short#{21 => lists:duplicate(10000, a), role => guest},
+    _ = [{ok, _} = holt_registry:register(large_duplicate, topic, Value) || _ <- lists:seq(1, 100)],
+    Query = fun() -> holt_registry:count_match(large_duplicate, topic, #{role => guest}) end,
+    ?assertEqual(100, Query()),
+    ?assertMatch({100, [_, _]}, traced({holt_nif, rows, 6}, Query)).
 
 %% The native code reads 16 KiB of a value, which end at each byte of the fields in turn.
 values_need_no_dirty_scheduler_each(_Config) ->

@@ -889,9 +889,9 @@ spans_are_empty_after_a_put_and_apart_from_the_value(void)
       const size_t count = holt_spans_count(view.value_size);
       CU_ASSERT_PTR_NOT_NULL_FATAL(view.spans);
       CU_ASSERT_EQUAL((uintptr_t)view.spans % alignof(struct holt_span), 0);
-      for (uint32_t start = 0; start < count; start++) {
-        CU_ASSERT_EQUAL(holt_spans_find(view.spans, count, start), 0);
-        holt_spans_note(view.spans, count, start, start + 1);
+      for (size_t i = 0; i < count; i++) {
+        CU_ASSERT(view.spans[i].offsets == 0);
+        view.spans[i].offsets = UINT64_MAX;
       }
       CU_ASSERT_EQUAL(memcmp(view.value, value, spec.value_size), 0);
     }

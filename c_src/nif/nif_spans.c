@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Slots fill from the first, and none becomes empty again. */
-#include <holt/spans.h>
+#include "nif_spans.h"
 
 #include <stdatomic.h>
-
-#include "base/invariant.h"
 
 static uint64_t
 offsets_of(const struct holt_span *span)
@@ -25,7 +23,7 @@ end_of(uint64_t offsets)
 }
 
 uint32_t
-holt_spans_find(const struct holt_span *spans, size_t count, uint32_t start)
+nif_spans_find(const struct holt_span *spans, size_t count, uint32_t start)
 {
   for (size_t i = 0; i < count; i++) {
     const uint64_t offsets = offsets_of(&spans[i]);
@@ -37,10 +35,9 @@ holt_spans_find(const struct holt_span *spans, size_t count, uint32_t start)
 }
 
 void
-holt_spans_note(struct holt_span *spans, size_t count, uint32_t start,
-                uint32_t end)
+nif_spans_note(struct holt_span *spans, size_t count, uint32_t start,
+               uint32_t end)
 {
-  holt_assert(start < end);
   struct holt_span *shortest = nullptr;
   uint32_t length = end - start;
   for (size_t i = 0; i < count; i++) {
