@@ -6,6 +6,10 @@ defmodule Holt.OversizedTest do
   """
   use ExUnit.Case
 
+  require Record
+
+  Record.defrecordp(:now, Record.extract(:now, from: "src/entity/core/holt_entity.hrl"))
+
   @moduletag :capture_log
   @counted_max 70_000_000
 
@@ -67,6 +71,17 @@ defmodule Holt.OversizedTest do
   end
 
   defp failure(function), do: elem(catch_exit(function.()), 0)
+
+  test "a value within a raised limit is stored, or sent to a node that may have one" do
+    start_supervised!({Holt.Registry, name: Large, keys: :unique, value_bytes_max: 5_000_006})
+    start_supervised!({Holt.Registry, name: Names, keys: :unique})
+    value = String.duplicate("x", 5_000_000)
+    assert {:ok, _} = Holt.Registry.register(Large, :key, value)
+
+    remote = :erlang.binary_to_term(<<131, 88, 119, 3, "a@b", 1::32, 0::32, 1::32>>)
+    assert is_binary(:holt_value.encode(Names, value, [self(), remote]))
+    assert {:error, {:too_large, _, _}} = :holt_value.encode(Names, value, [self()])
+  end
 
   for kind <- [:shared, :tuples, :lists, :maps, :closures] do
     describe "#{kind}:" do
@@ -178,6 +193,9 @@ defmodule Holt.OversizedTest do
         {:ok, _} = :holt_names.register(Named, 1, Worker, :start_link, [:small])
         assert {:error, {:too_large, bytes, _}} = :holt_names.handoff(Named, 1, huge)
         assert bytes < @counted_max
+
+        answer = :holt_handoff.answer({make_ref(), {:resume, huge}}, :holt_children.config(Jobs))
+        assert {:error, {:too_large, _, _}} = answer
       end
 
       test "an entity refuses the state, also as a change of a large one", %{kind: kind} do
@@ -192,6 +210,20 @@ defmodule Holt.OversizedTest do
         end
 
         assert Order.call({:huge, kind}, :ping) == :pong
+      end
+
+      test "a row for receipts leaves out the result of init/1", %{kind: kind} do
+        start_supervised!({Order, settle_ms: 1})
+        config = :holt_entity_config.find(Order)
+        huge = Huge.term(kind)
+        {:ok, blank} = :holt_entity_state.open(1, :none)
+        state = :holt_entity_state.restore(huge, huge, 1, blank)
+        time = now(ms: 0, unix_ms: 1, real_ms: 1)
+
+        {:ok, row, _due, saved} = :holt_entity_state.encode_again(%{}, 1, time, config, state)
+        assert byte_size(row) < 1000
+        kept? = :holt_entity_state.row(saved).state === huge
+        assert kept?
       end
 
       test "an entity refuses a change with the cast", %{kind: kind} do
