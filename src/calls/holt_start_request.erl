@@ -165,7 +165,14 @@ running({_Sup, {name, Registry, Key, _Via}, _Spec} = Start) ->
 -spec check(Holder :: term(), holt_target_start:start()) -> ok | invalid().
 check({invalid, Cause}, _Start) when Cause =/= no_instance ->
     {invalid, Cause};
-check(Holder, {Sup, _Target, _Spec}) ->
+check(Holder, {Sup, _Target, Spec}) ->
+    case holt_size:check(Spec, holt_value:bytes_limit()) of
+        ok -> check_instances(Holder, Sup);
+        {too_large, _} -> wrong({bad_option, start, too_large, "a child within spec_bytes_max"})
+    end.
+
+-spec check_instances(Holder :: term(), Supervisor :: atom()) -> ok | invalid().
+check_instances(Holder, Sup) ->
     HasRun = holt_children:find_config(Sup) =/= error,
     LacksRegistry = Holder =:= {invalid, no_instance} andalso holt_nif:is_open(Sup),
     case (HasRun andalso not LacksRegistry) orelse is_in_transit() of

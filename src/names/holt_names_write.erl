@@ -34,7 +34,10 @@ start(#{restart := Restart} = Settings, Name, Start, Options, Avoided) ->
     ],
     with_options(Options, Table, fun(#{timeout := Timeout, handoff := Handoff} = All) ->
         Spec = without_default_shutdown(All#{id => Name, start => Start}),
-        case {holt_child:parse(Spec, #{ids => unique}), holt_deadline:timeout_ms(Timeout)} of
+        Parsed = holt_size:may_be_key(Name) andalso holt_child:parse(Spec, #{ids => unique}),
+        case {Parsed, holt_deadline:timeout_ms(Timeout)} of
+            {false, _} ->
+                {invalid, key_too_large};
             {_, error} ->
                 {invalid, not_a_timeout};
             {{ok, _, Plain}, _} ->
@@ -43,6 +46,9 @@ start(#{restart := Restart} = Settings, Name, Start, Options, Avoided) ->
                     {ok, Result} -> Result;
                     timeout -> {exit, timeout}
                 end;
+            {{error, {too_large, Bytes, _Highest}}, _} ->
+                #{spec_bytes_max := Max} = holt_children:config(map_get(supervisor, Settings)),
+                {error, {too_large, Bytes, Max}};
             {{error, {invalid_restart_type, Type}}, _} ->
                 {invalid, {bad_option, restart, Type, "temporary, transient or permanent"}};
             {{error, {invalid_shutdown, Ms}}, _} ->

@@ -48,6 +48,16 @@ no_base() ->
     {ok, holt_writer_row:row(), base()} | {encode, base()}.
 make(#{state := Dumped} = Row, Max, #base{data = Data} = Base) ->
     Diff = holt_term_diff:diff(Base#base.dumped, Dumped, byte_size(Data) div ?ELEMENT_BYTES),
+    case holt_size:check(Diff, Max) of
+        ok -> from_diff(Diff, Row, Max, Base);
+        {too_large, _} -> {encode, none}
+    end;
+make(_Row, _Max, NoneOrPaused) ->
+    {encode, NoneOrPaused}.
+
+-spec from_diff(holt_term_diff:diff(), holt_entity_row:row(), Max :: pos_integer(), #base{}) ->
+    {ok, holt_writer_row:row(), base()} | {encode, base()}.
+from_diff(Diff, Row, Max, #base{data = Data} = Base) ->
     Rest = Row#{state := undefined},
     Growth = holt_term_diff:growth(Diff) + erlang:external_size(Rest),
     Bytes = byte_size(Data) + Growth,
@@ -60,9 +70,7 @@ make(#{state := Dumped} = Row, Max, #base{data = Data} = Base) ->
             {encode, none};
         false ->
             {encode, {paused, ?PAUSE_ROWS}}
-    end;
-make(_Row, _Max, NoneOrPaused) ->
-    {encode, NoneOrPaused}.
+    end.
 
 %% @doc Notes a row that the entity has encoded itself.
 -spec encoded(holt_entity_row:row(), Data :: binary(), base()) -> base().

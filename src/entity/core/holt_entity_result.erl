@@ -30,8 +30,8 @@ parse(Callback, Result) ->
     try
         {ok, outcome(Callback, Result)}
     catch
-        throw:invalid -> {error, {bad_return, Callback, Result}};
-        throw:{bad_task, _Name, _Problem} = Why -> {error, Why}
+        throw:invalid -> {error, {bad_return, Callback, holt_size:abridge(Result)}};
+        throw:{bad_task, _Name, _Problem} = Why -> {error, holt_size:abridge(Why)}
     end.
 
 -spec outcome(Callback :: atom(), Result :: term()) -> #outcome{}.

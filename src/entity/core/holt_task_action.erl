@@ -3,7 +3,7 @@
 %% @doc Checks the action that sets or cancels a task.
 -module(holt_task_action).
 
--export([parse/1]).
+-export([parse/1, check_arguments/3]).
 
 -export_type([setting/0, problem/0]).
 
@@ -39,10 +39,7 @@ parse(Action) ->
 setting({Module, Function, Arguments} = Call, Options) when
     is_atom(Module), is_atom(Function), length(Arguments) >= 0
 ->
-    case unstorable(Arguments) of
-        none -> with_options(Options, maps:put(call, Call, ?DEFAULTS));
-        Term -> {error, {unstorable_argument, Term}}
-    end;
+    with_options(Options, maps:put(call, Call, ?DEFAULTS));
 setting(Other, _Options) ->
     {error, {expected_mfa, Other}}.
 
@@ -63,6 +60,20 @@ is_option({attempts, Count}) -> is_integer(Count) andalso Count >= 1;
 is_option({timeout, infinity}) -> true;
 is_option({timeout, Ms}) -> is_integer(Ms) andalso Ms >= 1 andalso Ms < 1 bsl 32;
 is_option(_Other) -> false.
+
+%% @doc Checks that a task's arguments can be stored.  They count towards `state_bytes_max'.
+-spec check_arguments(Name :: term(), setting(), Max :: pos_integer()) ->
+    ok | {error, holt_entity:failure()}.
+check_arguments(Name, #{call := {_Module, _Function, Arguments}}, Max) ->
+    case holt_size:check(Arguments, Max) of
+        ok ->
+            case unstorable(Arguments) of
+                none -> ok;
+                Term -> {error, {bad_task, Name, {unstorable_argument, Term}}}
+            end;
+        {too_large, Bytes} ->
+            {error, {state_too_large, Bytes, Max}}
+    end.
 
 %% Returns the first part of a term that would mean nothing after a deploy.
 -spec unstorable(term()) -> pid() | port() | reference() | function() | none.
