@@ -9,8 +9,11 @@
 
 #include "nif_call.h"
 
-/* A longer walk starts again on a dirty scheduler. */
-constexpr uint64_t NORMAL_STEPS_MAX = 32768;
+/* The caller continues a longer walk, and opens a wider tuple or map.  On a
+ * dirty scheduler, a save would wait behind the application's password hashes.
+ */
+constexpr uint64_t STEPS_MAX = 16384;
+constexpr size_t WIDTH_MAX = 2048;
 constexpr uint64_t PERCENT_STEPS = 1024;
 /* What it costs to look up an atom's name. */
 constexpr uint64_t LEARN_STEPS = 16;
@@ -41,7 +44,6 @@ struct walk {
   uint64_t bytes;
   uint64_t bytes_max;
   uint64_t steps;
-  uint64_t steps_max;
   bool is_portable;
   bool lacks_memory;
   ERL_NIF_TERM opaque;
@@ -56,8 +58,20 @@ struct walk {
 static bool
 goes_on(const struct walk *walk)
 {
-  return walk->bytes <= walk->bytes_max && walk->steps <= walk->steps_max &&
-         !walk->lacks_memory;
+  return walk->bytes <= walk->bytes_max && !walk->lacks_memory;
+}
+
+static bool
+has_time(const struct walk *walk)
+{
+  return goes_on(walk) && walk->steps <= STEPS_MAX;
+}
+
+static void
+leave_to_caller(struct walk *walk, ERL_NIF_TERM part)
+{
+  walk->is_portable = false;
+  walk->opaque = enif_make_list_cell(walk->env, part, walk->opaque);
 }
 
 static bool
@@ -124,7 +138,7 @@ add_list(struct walk *walk, ERL_NIF_TERM head, ERL_NIF_TERM tail)
 {
   const size_t count = walk->count;
   add(walk, head);
-  while (walk->count == count && goes_on(walk) &&
+  while (walk->count == count && has_time(walk) &&
          enif_get_list_cell(walk->env, tail, &head, &tail) != 0) {
     add(walk, head);
   }
@@ -139,27 +153,39 @@ add_list(struct walk *walk, ERL_NIF_TERM head, ERL_NIF_TERM tail)
 }
 
 static void
-add_tuple(struct walk *walk, const ERL_NIF_TERM *elements, int arity)
+add_tuple(struct walk *walk, ERL_NIF_TERM tuple, const ERL_NIF_TERM *elements,
+          int arity)
 {
   walk->bytes += TUPLE_HEAD;
+  if ((size_t)arity > WIDTH_MAX) {
+    leave_to_caller(walk, tuple);
+    return;
+  }
   for (int i = 0; i < arity && goes_on(walk); i++) {
     add(walk, elements[i]);
   }
 }
 
 static void
-add_map(struct walk *walk, ErlNifMapIterator *pairs)
+add_map(struct walk *walk, ERL_NIF_TERM map, size_t size)
 {
+  walk->bytes += MAP_HEAD;
+  if (size > WIDTH_MAX) {
+    leave_to_caller(walk, map);
+    return;
+  }
+  ErlNifMapIterator pairs;
   ERL_NIF_TERM key;
   ERL_NIF_TERM value;
-  walk->bytes += MAP_HEAD;
+  (void)enif_map_iterator_create(walk->env, map, &pairs,
+                                 ERL_NIF_MAP_ITERATOR_FIRST);
   while (goes_on(walk) &&
-         enif_map_iterator_get_pair(walk->env, pairs, &key, &value) != 0) {
+         enif_map_iterator_get_pair(walk->env, &pairs, &key, &value) != 0) {
     add(walk, key);
     add(walk, value);
-    (void)enif_map_iterator_next(walk->env, pairs);
+    (void)enif_map_iterator_next(walk->env, &pairs);
   }
-  enif_map_iterator_destroy(walk->env, pairs);
+  enif_map_iterator_destroy(walk->env, &pairs);
 }
 
 static void
@@ -180,8 +206,7 @@ add_leaf(struct walk *walk, ERL_NIF_TERM term)
     walk->is_portable = false; /* Their formats change between releases. */
   } else {
     walk->bytes += OPAQUE_BYTES;
-    walk->is_portable = false;
-    walk->opaque = enif_make_list_cell(env, term, walk->opaque);
+    leave_to_caller(walk, term);
   }
 }
 
@@ -194,16 +219,14 @@ open_part(struct walk *walk, ERL_NIF_TERM term)
   ERL_NIF_TERM tail;
   int arity;
   const ERL_NIF_TERM *elements;
-  ErlNifMapIterator pairs;
+  size_t size;
   ErlNifBinary binary;
   if (enif_get_list_cell(env, term, &head, &tail) != 0) {
     add_list(walk, head, tail);
   } else if (enif_get_tuple(env, term, &arity, &elements) != 0) {
-    add_tuple(walk, elements, arity);
-  } else if (enif_is_map(env, term) != 0) {
-    (void)enif_map_iterator_create(env, term, &pairs,
-                                   ERL_NIF_MAP_ITERATOR_FIRST);
-    add_map(walk, &pairs);
+    add_tuple(walk, term, elements, arity);
+  } else if (enif_get_map_size(env, term, &size) != 0) {
+    add_map(walk, term, size);
   } else if (enif_inspect_binary(env, term, &binary) != 0) {
     walk->bytes += BINARY_HEAD + binary.size;
   } else {
@@ -215,8 +238,12 @@ static void
 count(struct walk *walk, ERL_NIF_TERM term)
 {
   add(walk, term);
-  while (walk->count > 0 && goes_on(walk)) {
+  while (walk->count > 0 && has_time(walk)) {
     open_part(walk, walk->due[--walk->count]);
+  }
+  if (walk->count > 0 && goes_on(walk)) {
+    leave_to_caller(walk, enif_make_tuple_from_array(walk->env, walk->due,
+                                                     (unsigned)walk->count));
   }
   if (walk->due != walk->first) {
     enif_free(walk->due);
@@ -224,18 +251,17 @@ count(struct walk *walk, ERL_NIF_TERM term)
 }
 
 ERL_NIF_TERM
-nif_count_bytes(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+nif_count_bytes(ErlNifEnv *env, [[maybe_unused]] int argc,
+                const ERL_NIF_TERM argv[])
 {
   ErlNifUInt64 bound;
   if (enif_get_uint64(env, argv[1], &bound) == 0) {
     return enif_make_badarg(env);
   }
-  const bool is_normal = nif_on_normal_scheduler();
   ERL_NIF_TERM first[FIRST_TERMS];
   struct walk walk = { .env = env,
                        .atoms = known_atoms,
                        .bytes_max = bound,
-                       .steps_max = is_normal ? NORMAL_STEPS_MAX : UINT64_MAX,
                        .is_portable = true,
                        .opaque = enif_make_list(env, 0),
                        .due = first,
@@ -245,10 +271,7 @@ nif_count_bytes(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
   if (walk.lacks_memory) {
     return enif_make_badarg(env);
   }
-  if (walk.steps > walk.steps_max) {
-    return nif_go_dirty(env, "count_bytes", nif_count_bytes, argc, argv);
-  }
-  if (is_normal && walk.steps >= PERCENT_STEPS) {
+  if (walk.steps >= PERCENT_STEPS) {
     (void)enif_consume_timeslice(env, (int)(walk.steps / PERCENT_STEPS));
   }
   const ERL_NIF_TERM bytes = enif_make_uint64(env, walk.bytes);

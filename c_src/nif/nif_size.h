@@ -12,9 +12,11 @@
 
 /* count_bytes(Term, Bound) -> Bytes | {Bytes, Opaque}.
  *
- * Opaque lists the parts for which erl_nif has no accessor, each counted as
- * seven bytes: funs, big integers, bitstrings and native records.  Bytes come
- * alone only if the encoding is sure to pass check_value/1. */
+ * Opaque lists the parts whose contents the caller has to count.  erl_nif has
+ * no accessor for funs, big integers, bitstrings and native records, which are
+ * counted as seven bytes each.  The elements of a tuple or map are too many for
+ * one call.  Bytes come alone only if the encoding is sure to pass
+ * check_value/1. */
 ERL_NIF_TERM nif_count_bytes(ErlNifEnv *env, int argc,
                              const ERL_NIF_TERM argv[]);
 

@@ -99,7 +99,7 @@ quote(Term) ->
     end.
 
 %%--------------------------------------------------------------------
-%% Parts that the native code cannot open
+%% Parts that the native code has not opened
 
 -spec total(holt_nif:counted(), Bound :: non_neg_integer()) -> non_neg_integer().
 total({Bytes, [Part | Parts]}, Bound) when Bytes =< Bound ->
@@ -110,6 +110,11 @@ total(Bytes, _Bound) ->
     Bytes.
 
 -spec inside(Part :: term(), Bound :: non_neg_integer()) -> non_neg_integer().
+inside(Tuple, Bound) when is_tuple(Tuple) ->
+    elements(tuple_to_list(Tuple), Bound);
+inside(Map, Bound) when is_map(Map) ->
+    Keys = elements(maps:keys(Map), Bound),
+    Keys + elements(maps:values(Map), max(0, Bound - Keys));
 inside(Integer, _Bound) when is_integer(Integer) ->
     erlang:external_size(Integer) - erlang:external_size(1 bsl 56);
 inside(Bits, _Bound) when is_bitstring(Bits) ->
@@ -123,6 +128,11 @@ inside(Fun, Bound) when is_function(Fun) ->
 inside(Record, Bound) ->
     Records = records,
     count([Records:get(Field, Record) || Field <- Records:get_field_names(Record)], Bound).
+
+%% The end of the list is no part of the user's term.
+-spec elements([term()], Bound :: non_neg_integer()) -> non_neg_integer().
+elements(List, Bound) ->
+    count(List, Bound + 1) - 1.
 
 -spec count(term(), Bound :: non_neg_integer()) -> non_neg_integer().
 count(Term, Bound) ->

@@ -378,16 +378,16 @@ duplicates_of_many_processes(Config) ->
     Name = open(Config, #{policy => ?DUPLICATE}),
     Pids = [spawn_waiting() || _ <- lists:seq(1, 100)],
     _ = [{ok, _} = holt_nif:register(Name, key, <<>>, Pid) || Pid <- Pids],
-    ?assertEqual(lists:sort(Pids), lists:sort([Pid || {Pid, _} <- holt_read:encoded(Name, key)])),
+    ?assertEqual(lists:sort(Pids), lists:sort(holt_read:holders(Name, key))),
     {Dying, Living} = lists:split(50, Pids),
     lists:foreach(fun stop/1, Dying),
     ?assertEqual(
-        lists:sort(Living), lists:sort([Pid || {Pid, _} <- holt_read:encoded(Name, key)])
+        lists:sort(Living), lists:sort(holt_read:holders(Name, key))
     ),
     %% Another's entries are not the caller's.
     ?assertEqual(none, holt_nif:unregister(Name, key, self())),
     ?assertMatch({ok, _, _}, holt_nif:unregister(Name, key, hd(Living))),
-    ?assertEqual(49, length(holt_read:encoded(Name, key))),
+    ?assertEqual(49, length(holt_read:holders(Name, key))),
     Remote = remote(),
     ?assertEqual({remote, node(Remote)}, holt_nif:unregister(Name, key, Remote)).
 
@@ -458,7 +458,7 @@ thousands_of_entries(Config) ->
             _ = [{ok, _} = holt_nif:register(Name, key, <<J:32>>, Self) || J <- lists:seq(1, N)],
             {ok, _} = holt_nif:register(Name, key, <<>>, Other),
             ?assertEqual(N, length(holt_nif:entries(Name, key, Self))),
-            ?assertEqual(N + 1, length(holt_read:encoded(Name, key))),
+            ?assertEqual(N + 1, length(holt_read:holders(Name, key))),
             ?assertEqual(N + 1, holt_nif:count_key(Name, key)),
             ?assertEqual(N + 1, length(scan(Name, all))),
             ?assertMatch({ok, _, _}, holt_nif:unregister(Name, key, Self)),

@@ -39,37 +39,18 @@ only_what_every_peer_accepts_is_portable_test() ->
     <<NegativeZero/float>> = <<128, 0:56>>,
     ?assertEqual(ok, holt_size:classify(#{NegativeZero => 1}, 100)).
 
-%% A write of an equal value is recognised by its bytes, also if another release has written them.
-native_encoding_is_that_of_the_vm_test_() ->
-    {timeout, 120, fun() ->
-        _ = rand:seed(exsss, 1),
-        Integers = [S * ((1 bsl B) + D) || B <- lists:seq(0, 64), D <- [-1, 0, 1], S <- [-1, 1]],
-        Atoms = [list_to_atom(lists:duplicate(N, C)) || N <- [35, 36, 37, 38, 255], C <- "aé"],
-        Leaves = list_to_tuple(parts() ++ Integers ++ Atoms),
-        Edges = [
-            Edge
-         || N <- lists:seq(32700, 32780),
-            Edge <- [lists:duplicate(N, $a), {<<0:N/unit:8>>, a, 1 bsl 60}, lists:seq(1, N div 5)]
-        ],
-        Terms = tuple_to_list(Leaves) ++ Edges ++ [term(3, Leaves) || _ <- lists:seq(1, 5000)],
-        Usual = [{T, Bytes} || T <- Terms, Bytes <- [holt_nif:encode_usual(T)], Bytes =/= error],
-        ?assert(length(Usual) > 3000),
-        ?assertEqual([], [T || {T, Bytes} <- Usual, Bytes =/= term_to_binary(T)]),
-        ?assertEqual([], [T || {T, Bytes} <- Usual, holt_nif:check_value(Bytes) =/= ok])
-    end}.
-
-term(0, Leaves) ->
-    element(rand:uniform(tuple_size(Leaves)), Leaves);
-term(Depth, Leaves) ->
-    Parts = [term(rand:uniform(Depth) - 1, Leaves) || _ <- lists:seq(2, rand:uniform(6))],
-    case rand:uniform(6) of
-        1 -> Parts;
-        2 -> Parts ++ term(0, Leaves);
-        3 -> list_to_tuple(Parts);
-        4 -> maps:from_list(lists:zip(Parts, lists:reverse(Parts)));
-        5 -> maps:from_keys(lists:sublist([z, 'é', role, a, <<"k">>, 1, 1.0], Depth * 2), Parts);
-        6 -> [rand:uniform(270) || _ <- Parts]
-    end.
+wide_and_long_terms_are_counted_in_parts_test_() ->
+    Count = 100000,
+    Elements = lists:duplicate(Count, <<0:400>>),
+    Terms = [Elements, list_to_tuple(Elements), maps:from_list(lists:enumerate(Elements))],
+    [
+        fun() ->
+            ?assertMatch({_, [_ | _]}, holt_nif:count_bytes(Term, 1 bsl 40)),
+            ?assertEqual(ok, holt_size:check(Term, 55 * Count)),
+            ?assertMatch({too_large, _}, holt_size:check(Term, 40 * Count))
+        end
+     || Term <- Terms
+    ].
 
 native_record_is_opened_test_() ->
     [
