@@ -4,9 +4,16 @@
 %%
 %% Thousands of entities may wait for hours, for a place, a task or their stored casts.  They have
 %% no timer meanwhile, and get one again when that wait is over.
+%%
+%% The timeout of a call or a cast is such a wait.  Any other timeout is not, since an entity that
+%% ticks by renewing its timeout would never be passivated.
 -module(holt_entity_idle).
 
 -export([started/1, await_call/2, arm/1, rest/1, expired/1, is_busy/1]).
+%% For the timeout that a callback returns
+-export([is_use/1, set_timeout/3, end_timeout/1, drop_timeout/2]).
+
+-export_type([pending/0]).
 
 -include("holt_entity_machine.hrl").
 
@@ -17,6 +24,9 @@
 -define(CALL_MS_MAX, 60000).
 %% An entity that is idle but has work looks again after at least this time.
 -define(BUSY_MS, 100).
+
+%% The callback's timeout.  It is pending until it is handled, and so outlasts its timer.
+-type pending() :: none | keeps_active | may_be_dropped.
 
 -spec started(#machine{}) -> #machine{}.
 started(#machine{config = #{idle_ms := Ms}} = Machine) ->
@@ -49,6 +59,8 @@ expired(#machine{used_ms = UsedMs, state = State, now = #now{ms = Now}} = Machin
 -spec look_again(#machine{}) -> #machine{}.
 look_again(#machine{attempts = Attempts} = Machine) when map_size(Attempts) > 0 ->
     Machine;
+look_again(#machine{timeout = keeps_active} = Machine) ->
+    Machine;
 look_again(Machine) ->
     case holt_entity_parking:keeps_active(Machine) orelse holt_entity_streams:has_unsent(Machine) of
         true -> Machine;
@@ -73,4 +85,43 @@ busy_ms(Machine) -> max(idle_ms(Machine), ?BUSY_MS).
 is_busy(#machine{agenda = Agenda, pace = Pace} = Machine) ->
     Agenda =/= [] orelse not ?OWES_NOTHING(Machine) orelse holt_entity_pace:waiting(Pace) > 0 orelse
         Machine#machine.waits =/= none orelse holt_entity_streams:is_busy(Machine) orelse
-        holt_entity_parking:keeps_active(Machine).
+        holt_entity_parking:keeps_active(Machine) orelse Machine#machine.timeout =:= keeps_active.
+
+%%--------------------------------------------------------------------
+%% The timeout that a callback returns
+
+%% @doc Returns whether a request is a call, a cast, or the continuation of one.
+-spec is_use(#request{}) -> boolean().
+is_use(#request{operation = {call, _}}) -> true;
+is_use(#request{batch = #batch{}}) -> true;
+is_use(#request{continues_use = ContinuesUse}) -> ContinuesUse.
+
+-spec set_timeout(timeout(), IsOfUse :: boolean(), #machine{}) -> #machine{}.
+set_timeout(infinity, _IsOfUse, Machine) ->
+    end_timeout(Machine);
+set_timeout(Ms, true, Machine) ->
+    holt_entity_effects:set_timer(timeout, Ms, Machine#machine{timeout = keeps_active});
+set_timeout(Ms, false, Machine) ->
+    holt_entity_effects:set_timer(timeout, Ms, Machine#machine{timeout = may_be_dropped}).
+
+%% @doc Follows the timeout, or a message that has come first.
+-spec end_timeout(#machine{}) -> #machine{}.
+end_timeout(#machine{timeout = none} = Machine) ->
+    Machine;
+end_timeout(Machine) ->
+    holt_entity_effects:cancel_timer(timeout, Machine#machine{timeout = none}).
+
+%% @doc Follows the start of a stop.  A passivation that drops a timeout is logged.  A failure has
+%% its own line, and the user has asked for the other stops.
+-spec drop_timeout(Reason :: term(), #machine{}) -> #machine{}.
+drop_timeout(_Reason, #machine{timeout = none} = Machine) ->
+    Machine;
+drop_timeout(Reason, Machine) when
+    Reason =:= shutdown;
+    Reason =:= {shutdown, idle};
+    Reason =:= {shutdown, max_active};
+    Reason =:= {shutdown, process_redistribution}
+->
+    holt_entity_effects:add({emit, {timeout_dropped, Reason}}, end_timeout(Machine));
+drop_timeout(_Reason, Machine) ->
+    end_timeout(Machine).

@@ -59,6 +59,7 @@
     %% id only while it has an attempt.
     parting = none :: none | shutdown | {shutdown, process_redistribution},
     used_ms :: integer(),
+    timeout = none :: holt_entity_idle:pending(),
     %% For holt_entity_shortcut.  It is `unknown' after each step.
     shortcut = unknown :: shortcut() | unknown,
 
