@@ -3,7 +3,7 @@
 %% @doc Looks through the mailbox of the calling entity.
 -module(holt_entity_mailbox).
 
--export([survey/1, refuse_all/2]).
+-export([survey/1, callers/0, refuse_all/2]).
 
 -define(IS_CALL_OR_CAST(Request),
     (element(1, Request) =:= holt_entity andalso tuple_size(element(2, Request)) =:= 2)
@@ -55,6 +55,21 @@ note({holt_writer, Number, {error, _} = Result, _}, #contents{events = Events} =
 note(_Other, Contents) ->
     Contents.
 
+%% @doc Returns the entities that wait for a request in the mailbox.  Without its deadline the age
+%% of a request is unknown, and its caller may have given up.
+-spec callers() -> [holt_entity_cycles:caller()].
+callers() ->
+    holt_entity_heap:uncounted(fun() ->
+        Now = holt_deadline:now_ms(),
+        {messages, Messages} = process_info(self(), messages),
+        Requests = [
+            holt_entity_protocol:request(Call, From, #{}, Now)
+         || {'$gen_call', From, {holt_entity, _, _, _, _, Deadline, [_ | _], _} = Call} <- Messages,
+            is_integer(Deadline)
+        ],
+        holt_entity_cycles:callers(Requests, Now)
+    end).
+
 %% @doc Refuses the waiting calls and casts.
 -spec refuse_all(holt_entity:failure(), OfCasts :: holt_entity:failure()) -> ok.
 refuse_all(Why, OfCasts) ->
@@ -62,8 +77,14 @@ refuse_all(Why, OfCasts) ->
         {'$gen_call', From, Request} when ?IS_CALL_OR_CAST(Request) ->
             case element(2, Request) of
                 {casts, _} -> ok = gen_server:reply(From, {error, OfCasts});
-                _Other -> ok = gen_server:reply(From, {error, Why})
+                _Other -> ok = gen_server:reply(From, {error, failure_for(Request, From, Why)})
             end,
             refuse_all(Why, OfCasts)
     after 0 -> ok
     end.
+
+-spec failure_for(Message :: tuple(), gen_server:from(), Why) -> Why | delayed when
+    Why :: holt_entity:failure().
+failure_for(Message, From, Why) ->
+    Now = holt_deadline:now_ms(),
+    holt_entity_cycles:failure_for(holt_entity_protocol:request(Message, From, #{}, Now), Why, Now).
