@@ -20,7 +20,7 @@
 -module(holt_stored_casts).
 
 -export([new/0, from_entries/1, to_entries/1, new_stream/4, opened_ms/1, sender/1]).
--export([append/3, parcels/1, report/2, close/2]).
+-export([add/4, append/3, parcels/1, report/2, close/2]).
 -export([is_empty/1, is_open/2, unsent/1, unsent/2, holds/3, find/3, kinds/1]).
 -export([bytes/1, bytes/2, failure/2, failing_bytes/1, failing_size/1, moving_bytes/2]).
 
@@ -101,6 +101,12 @@ sender(<<_Ms:48, _Random:64, Rest/binary>>) ->
 
 %%--------------------------------------------------------------------
 %% Changes
+
+%% @doc Adds a cast to those of a running callback.
+-spec add(address(), kind(), Message :: term(), casts()) -> casts().
+add(Receiver, Kind, Message, Casts) ->
+    {_, Earlier} = maps:get(Receiver, Casts, {Kind, []}),
+    Casts#{Receiver => {Kind, [Message | Earlier]}}.
 
 %% @doc Adds a callback's casts.  The function returns the id for a receiver without a stream.
 -spec append(casts(), fun((address()) -> stream()), outbox()) -> {[parcel()], outbox()}.
