@@ -12,7 +12,7 @@
 -module(holt_last_casts).
 
 %% For the entity
--export([is_stranded/2, hold/3, take/0]).
+-export([is_stranded/2, note_sent/1, hold/3, take/0]).
 %% For a type's turn
 -export([take_turn/1]).
 
@@ -43,10 +43,15 @@ await_sent(Type) ->
         false -> ok
     end.
 
-%% @doc Returns whether a cast has to be stored.  Otherwise the caller is to send it.
--spec is_stranded(Sender :: address(), Receiver :: address()) -> boolean().
-is_stranded({SenderType, _}, {Type, _}) ->
+%% @doc Notes that such a cast is sent as an ordinary one.
+-spec note_sent(Receiver :: address()) -> ok.
+note_sent({Type, _Id}) ->
     _IsFirst = holt_node_facts:put_new({?MODULE, sent, Type}, true),
+    ok.
+
+%% @doc Returns whether such a cast to a type has to be stored.
+-spec is_stranded(SenderType :: module(), Type :: term()) -> boolean().
+is_stranded(SenderType, Type) ->
     holt_node_facts:get({?MODULE, turn, Type}) =:= true andalso
         outlasts_nodes(holt_entity_config:find(SenderType)) andalso not has_lasting_peer(Type).
 

@@ -71,7 +71,6 @@ cases() ->
             full_queue_of_a_held_sender_takes_other_casts,
             call_overtakes_a_herd_of_casts,
             large_casts_are_stored,
-            oversized_casts_are_still_sent,
             many_senders_share_a_small_inbox,
             late_delivery_finds_no_row_and_is_not_applied,
             casts_to_itself_drain_a_full_row,
@@ -513,12 +512,6 @@ large_casts_are_stored(Config) ->
     [true = erlang:resume_process(Pid) || Pid <- Receivers],
     settle(Config, a),
     ?assertEqual([#{bytes => 3000}, #{bytes => 3000}], [stored(Config, Id) || Id <- [b, c]]).
-
-oversized_casts_are_still_sent(Config) ->
-    start(#{}),
-    ok = call(a, pay([b], padded(17000000))),
-    await_equal(#{bytes => 17000000}, fun() -> call(b, get) end),
-    ?assertEqual(#{paid => 1}, stored(Config, a)).
 
 many_senders_share_a_small_inbox(Config) ->
     start(#{state_bytes_max => 256 * 100}),

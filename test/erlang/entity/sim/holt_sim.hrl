@@ -24,6 +24,7 @@
     stops = false,
     casts = [] :: [{Id :: integer(), Receiver :: integer()}],
     continues = [] :: [Id :: integer()],
+    timeouts = [] :: [Ms :: integer()],
     %% The calls that it has answered, and the tag of its own if it has deferred that.
     answers = [] :: [Id :: integer()],
     defers = false

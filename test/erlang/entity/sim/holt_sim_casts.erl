@@ -2,7 +2,7 @@
 %% @doc The rules about casts, and about how often a message is handled.
 -module(holt_sim_casts).
 
--export([queued/3, event/2, runs/3, accepted/3, effect/2, applied/1]).
+-export([queued/3, event/2, runs/3, accepted/4, stranded/3, effect/2, applied/1]).
 -export([is_stored/1, is_done/1, is_in_row/1, is_applied_in/2, unapplied/0, are_all_held/0]).
 -export([unapplied/1, give_up/2]).
 
@@ -60,7 +60,7 @@ is_held(Id) ->
 %% An ordinary cast enters its node's queue.
 queued(Id, Sender, Receiver) ->
     put({ticket, Id}, batch),
-    put({route, Id}, {Sender, Receiver}).
+    get({may_overtake, Id}) =:= true orelse put({route, Id}, {Sender, Receiver}).
 
 %% The source of a run makes its request id.
 runs(Copy, Id, #run{source = Source, callback = Callback, alarm = Key}) ->
@@ -75,9 +75,24 @@ runs(Copy, Id, #run{source = Source, callback = Callback, alarm = Key}) ->
     ?ENSURE(is_stored(Id) orelse not IsDelivered, {cast_before_its_save, Id}),
     ?ENSURE(not IsDelivered orelse is_known(element(1, Source), Copy), {stream_unproven, Id}).
 
-accepted(#result{id = Id, casts = Casts}, HasChanged, Copy) ->
+%% A change keeps its casts even if the row is too small for them: it fails instead.
+accepted(#result{id = Id, casts = Casts}, HasChanged, MayBeUnstored, Copy) ->
+    Storing =
+        case {MayBeUnstored, HasChanged orelse is_stored(Id)} of
+            {false, _} -> always;
+            {true, true} -> if_room;
+            {true, false} -> optional
+        end,
+    owe([Cast || {Cast, _} <- Casts], Storing, Copy).
+
+%% No node would deliver these casts.  Only a stop gets another token for a row that is removed.
+stranded(Ids, Callback, Copy) ->
+    IsOptional = Callback =:= after_save andalso get({has_removed_row, Copy}) =:= true,
+    owe(Ids, {stranded, IsOptional}, Copy).
+
+owe(Ids, Storing, Copy) ->
     #state{key = Key} = holt_sim_states:of_copy(Copy),
-    Owed = maps:from_list([{Cast, {Key, HasChanged orelse is_stored(Id)}} || {Cast, _} <- Casts]),
+    Owed = maps:from_keys(Ids, {Key, Storing}),
     update({owed, Copy}, #{}, fun(Earlier) -> maps:merge(Earlier, Owed) end).
 
 effect({reply, _, _} = Effect, Copy) ->
@@ -106,10 +121,21 @@ id(Cast) ->
 leaves(Id, IsTooLarge, Copy) ->
     Owed = fetch({owed, Copy}, #{}),
     ?ENSURE(is_map_key(Id, Owed), {cast_of_discarded_result, Id}),
-    {{Key, MustBeStored}, Others} = maps:take(Id, Owed),
+    {{Key, Storing}, Others} = maps:take(Id, Owed),
     put({owed, Copy}, Others),
-    ?ENSURE(IsTooLarge orelse not MustBeStored, {cast_not_stored, Id}),
-    ?ENSURE(holt_sim_states:is_stored(Key), {cast_before_its_save, Id}).
+    case Storing of
+        {stranded, IsOptional} ->
+            ?ENSURE(IsOptional orelse may_be_unable_to_store(Copy), {cast_not_stored, Id}),
+            put({may_overtake, Id}, true);
+        _OfHandler ->
+            IsAllowed = Storing =:= optional orelse (Storing =:= if_room andalso IsTooLarge),
+            ?ENSURE(IsAllowed, {cast_not_stored, Id}),
+            ?ENSURE(holt_sim_states:is_stored(Key), {cast_before_its_save, Id})
+    end.
+
+may_be_unable_to_store(Copy) ->
+    get({store_failed, Copy}) =:= true orelse
+        map_get(row_bytes_max, holt_sim:setting(config)) < ?LARGE_BYTES.
 
 %% A parcel may also have the casts of a row that the copy has loaded.
 release({Stream, {parcel, Parcel}}, Number, Copy) ->

@@ -8,8 +8,8 @@
 %% `concurrency', holt_sim_erasure about discarded casts, holt_sim_pauses about the pauses after
 %% failures, holt_sim_wakes about the poller, holt_sim_signatures about stale reads,
 %% holt_sim_steps about long jobs, holt_sim_tasks about tasks, holt_sim_marks about those of
-%% unconnected nodes, holt_sim_allowance about the waits of a stopping node, and
-%% holt_sim_jobs about the writer's repeats.
+%% unconnected nodes, holt_sim_allowance about the waits of a stopping node,
+%% holt_sim_timeouts about the timeouts of callbacks, and holt_sim_jobs about the writer's repeats.
 -module(holt_sim_check).
 
 -export([begins/2, runs/3, ran/2, stepped/3, rests/1, unfinished/0, is_full/0]).
@@ -20,6 +20,7 @@
     holt_sim_states,
     holt_sim_turns,
     holt_sim_stops,
+    holt_sim_timeouts,
     holt_sim_overload,
     holt_sim_replies,
     holt_sim_casts,
@@ -90,15 +91,17 @@ concluded(#result{id = Id} = Result, Copy, Effects) ->
         [_Failure | _] ->
             put({has_failed, Id}, true);
         [] ->
+            MayBeUnstored = holt_sim_states:changes_nothing(Result, Copy),
             HasChanged = holt_sim_states:accepted(Result, Copy, Effects),
             holt_sim_turns:accepted(Result, Copy),
             holt_sim_steps:accepted(Result, Copy),
             holt_sim_waiting:accepted(Result, Copy),
             holt_sim_allowance:accepted(Result, Copy),
             holt_sim_stops:accepted(Result, Copy),
+            holt_sim_timeouts:accepted(Result, Copy),
             holt_sim_overload:accepted(Result, Copy, Effects),
             holt_sim_replies:accepted(Result, Copy, Effects),
-            holt_sim_casts:accepted(Result, HasChanged, Copy)
+            holt_sim_casts:accepted(Result, HasChanged, MayBeUnstored, Copy)
     end.
 
 %% A store's error or a kill is that of the next request, which fails without its handler.
@@ -119,6 +122,7 @@ rests(Copy) ->
     holt_sim_places:rests(Copy),
     holt_sim_allowance:rests(Copy),
     holt_sim_stops:rests(Copy),
+    holt_sim_timeouts:rests(Copy),
     holt_sim_tasks:rests(Copy),
     holt_sim_replies:rests(Copy).
 

@@ -294,6 +294,8 @@ effect({run, Run}, #copy{id = Id, node = Node} = Copy) ->
     CallMs = [one_of(holt_sim:setting(retried_handler_ms)) || IsRetried],
     Ms = lists:sum([one_of(holt_sim:setting(callback_ms)) | AlarmMs ++ CastMs ++ CallMs]),
     holt_sim:note_work(Ms),
+    Stranded = holt_sim_handler:stranded(Run, Id),
+    map_size(Stranded) > 0 andalso step(Id, {stranded, Stranded}),
     at(Ms, Node, fun() -> return(Id, {returned, Result}) end);
 effect({flush, #job{number = Number} = Job}, #copy{id = Id, node = Node, entity = Entity} = Copy) ->
     put({copy, Id}, Copy#copy{is_busy = {flush, Number}}),

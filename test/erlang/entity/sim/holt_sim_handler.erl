@@ -3,7 +3,7 @@
 %% its handler does each time.  A value is 0, or the key of the result that has made it.
 -module(holt_sim_handler).
 
--export([new_message/0, alarm_keys/0, run/2, dump/1, load/1, fields/1]).
+-export([new_message/0, alarm_keys/0, run/2, stranded/2, dump/1, load/1, fields/1]).
 
 -import(holt_sim, [between/2, chance/1, one_of/1, setting/1]).
 
@@ -115,8 +115,19 @@ run(#run{callback = handle_alarm, alarm = Key, arguments = Arguments} = Run, Cop
     handle(element(2, map_get(Key, Alarms)), Run, Copy);
 run(#run{arguments = [{holt_task, Name, Outcome}]} = Run, Copy) ->
     handle(holt_sim_tasks:handles(Copy, Name, Outcome), Run, Copy);
+run(#run{arguments = [timeout]} = Run, Copy) ->
+    handle(element(1, message(script(0))), Run, Copy);
 run(#run{arguments = [{Id, _Padding}]} = Run, Copy) ->
     handle(Id, Run, Copy).
+
+%% Each such cast activates an entity, whose `terminate/2' may cast again, so they have to end.
+stranded(#run{callback = Callback}, Copy) when ?STORES_NOTHING(Callback) ->
+    MayCast = setting(strands) andalso holt_sim:now() < setting(faults_ms) andalso chance(25),
+    Casts = [{between(1, setting(entities)), message(script(0))} || MayCast],
+    holt_sim_casts:stranded([Id || {_, {Id, _}} <- Casts], Callback, Copy),
+    lists:foldl(fun add_cast/2, #{}, Casts);
+stranded(_Handler, _Copy) ->
+    #{}.
 
 restore(Row, Copy) ->
     holt_sim_states:restores(Copy, Row),
@@ -154,8 +165,9 @@ play(Id, #{deletes := Deletes} = Script, #run{callback = Callback} = Run, Copy) 
     Casts = [{To, message(Later)} || {To, Later} <- map_get(casts, Script)],
     Deferred = maps:to_list(holt_sim_replies:deferred(Copy)),
     Answered = [Call || map_get(answers, Script), Call <- Deferred],
+    Timeouts = holt_sim_timeouts:draw(),
     Actions =
-        [{continue, Message} || Message <- Continued] ++
+        [{continue, Message} || Message <- Continued] ++ Timeouts ++
             lists:map(fun action/1, Alarms) ++
             lists:map(fun holt_sim_runner:action/1, Tasks) ++
             [Then || #{then := Then} <- [Script], Then =:= hibernate orelse Then =:= save],
@@ -177,6 +189,7 @@ play(Id, #{deletes := Deletes} = Script, #run{callback = Callback} = Run, Copy) 
         stops = element(1, Returned) =:= stop,
         casts = [{Cast, To} || {To, {Cast, _}} <- Casts],
         continues = [Next || {Next, _} <- Continued],
+        timeouts = Timeouts,
         answers = [Id || Reply =/= noreply] ++ [Call || {Call, _Tag} <- Answered],
         defers = hd([Tag || Reply =:= noreply, {_, Tag} <- [Run#run.caller]] ++ [false])
     }),

@@ -83,6 +83,9 @@ begins(Copy, {request, #request{origin = Origin, operation = Operation}}) ->
     IsPoll = Operation =:= wake orelse Operation =:= tend,
     IsLimited = Origin =:= cast orelse Origin =:= stored_cast orelse IsPoll,
     put({is_exempt, Copy}, not IsLimited);
+%% A timeout is a plain message.
+begins(Copy, timer) ->
+    put({is_exempt, Copy}, holt_sim:setting(timeouts));
 begins(Copy, Event) ->
     put({is_exempt, Copy}, is_tuple(Event) andalso element(1, Event) =:= hurry).
 

@@ -5,6 +5,7 @@
 %% or a later one of the same copy.  Comparing the row with the model shows that this is true.
 -module(holt_sim_states).
 
+-export([changes_nothing/2]).
 -export([of_copy/1, stored/1, is_stored/1, was_current/3, is_expired/3, row/1, times/1]).
 -export([event/2, failed/3, accepted/3, effect/2, carry/3, carried_in/2, written/3]).
 -export([restores/2, after_save/2]).
@@ -102,6 +103,13 @@ accepted(#result{id = Id, key = Key, value = Value} = Result, Copy, Effects) ->
             ok
     end,
     HasChanged.
+
+%% Neither the action `save' nor the continuation of a deletion changes the state.
+changes_nothing(#result{fired = Fired, deletes = Deletes} = Result, Copy) ->
+    Before = of_copy(Copy),
+    After = next(Result, Before, unix_ms(Copy)),
+    IsSame = After#state{changed_ms = Before#state.changed_ms} =:= Before,
+    get({is_deleted, Copy}) =:= true orelse (IsSame andalso Fired =:= none andalso not Deletes).
 
 next(#result{deletes = true}, _Before, _Now) ->
     #state{};
