@@ -21,11 +21,17 @@ defmodule Holt.LastCastsTest do
     path = Path.join(System.tmp_dir!(), "holt-last-casts-#{System.pid()}.db")
     on_exit(fn -> Enum.each(Path.wildcard(path <> "*"), &File.rm/1) end)
     children = for type <- [Late, Early], do: {type, store: :holt_ct_sqlite.store(path)}
-    restart(%{context | children: children}, 1, 3)
+    restart(%{context | children: children}, 1, 3, &stop_at_once/1)
   end
 
   test "a restart of all nodes together", context do
-    restart(context, 3, 40)
+    context = %{context | children: context.children ++ [Lab.Stopping.Brake]}
+    restart(context, 2, 5, &stop_with_skew/1)
+  end
+
+  @tag :extended
+  test "a restart of three nodes whose types stop at the same moment", context do
+    restart(context, 3, 200, &stop_at_once/1)
   end
 
   @tag :extended
@@ -41,10 +47,10 @@ defmodule Holt.LastCastsTest do
     Lab.await(fn -> Enum.uniq(reports(new, stopping)) == [1] end)
   end
 
-  defp restart(context, size, count) do
+  defp restart(context, size, count, stop) do
     nodes = start(context, size)
     open_sessions(hd(nodes), count)
-    for node <- nodes, do: :ok = Test.call(node, :init, :stop, [])
+    stop.(nodes)
     Lab.await(fn -> not Enum.any?(nodes, &Lab.running?/1) end, 120_000)
 
     [node] = start(context, 1)
@@ -52,6 +58,22 @@ defmodule Holt.LastCastsTest do
     Lab.await(fn -> 0 not in reports(node, receivers) end, 30_000)
     for type <- @types, do: :ok = Test.call(node, type, :await_casts, [60_000])
     assert Enum.uniq(reports(node, receivers)) == [1]
+  end
+
+  defp stop_at_once(nodes), do: for(node <- nodes, do: :ok = Test.call(node, :init, :stop, []))
+
+  # Each node's types get their turn when the node before it has halted.
+  defp stop_with_skew(nodes) do
+    books = for node <- nodes, do: Lab.book(node)
+    for book <- books, do: Lab.set(node(book), :book, book)
+    stop_at_once(nodes)
+
+    for book <- books do
+      Lab.await(fn -> Lab.notes(book) != [] end)
+      [{:held, :brake, brake}] = Lab.notes(book)
+      Test.call(node(book), :erlang, :send_after, [10, brake, :go])
+      Lab.await(fn -> not Lab.running?(node(book)) end)
+    end
   end
 
   defp start(context, size) do

@@ -83,9 +83,6 @@ begins(Copy, {request, #request{origin = Origin, operation = Operation}}) ->
     IsPoll = Operation =:= wake orelse Operation =:= tend,
     IsLimited = Origin =:= cast orelse Origin =:= stored_cast orelse IsPoll,
     put({is_exempt, Copy}, not IsLimited);
-%% A timeout is a plain message.
-begins(Copy, timer) ->
-    put({is_exempt, Copy}, holt_sim:setting(timeouts));
 begins(Copy, Event) ->
     put({is_exempt, Copy}, is_tuple(Event) andalso element(1, Event) =:= hurry).
 
@@ -93,6 +90,9 @@ event(granted, Copy) ->
     is_waiting(Copy) andalso put({place, Copy}, granted),
     Holders = [Other || Other <- holt_sim_entity:on(holt_sim_entity:node_of(Copy)), has_one(Other)],
     ?ENSURE(length(Holders) =< limit(), {too_many_places, Holders});
+%% A timeout is a plain message, which may also come during a wait for room.
+event(timer, Copy) ->
+    holt_sim:setting(timeouts) andalso put({is_exempt, Copy}, true);
 event(queue_is_long, Copy) ->
     put({may_leave, Copy}, true);
 event({hurry, Senders}, Copy) ->
