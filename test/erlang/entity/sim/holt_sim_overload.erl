@@ -16,6 +16,9 @@ event({mailbox, Calls, _}, Copy) ->
     put({calls, Copy}, Calls);
 event({request, #request{origin = call}}, Copy) ->
     erase({has_waited, Copy});
+%% These casts cannot wait, and may refill a backlog whose wait has just ended.
+event({stranded, _Casts}, Copy) ->
+    erase({is_backlog_full, Copy});
 event(leaving, Copy) ->
     put({stall_ms, Copy}, 0);
 event({Parting, Ms}, Copy) when Parting =:= part; Parting =:= move ->
