@@ -80,7 +80,12 @@ play(Seed) ->
     [put(Key, 0) || Key <- [now, id, trouble_ms]],
     put(is_traced, os:getenv("HOLT_DEBUG") =:= "1"),
     Settings = draw_settings(),
-    put(settings, Settings#{timeouts => Seed rem 4 =:= 1, strands => Seed rem 4 =:= 2}),
+    put(settings, Settings#{
+        timeouts => Seed rem 4 =:= 1,
+        strands => Seed rem 4 =:= 2,
+        %% The larger size exceeds a small row by itself.
+        large_bytes => hd([2600 || Seed rem 8 =:= 7] ++ [200])
+    }),
     trace("~p", [get(settings)]),
     [start_node() || _ <- lists:seq(1, between(2, 3))],
     has_fault(lag) andalso inject(lag, one_of(nodes())),

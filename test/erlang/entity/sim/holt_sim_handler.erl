@@ -35,7 +35,7 @@ script(Depth) ->
         [{Name, Its} || Its <- lists:sublist(Next(setting(tasks)) ++ [cancel || chance(15)], 1)]
     end,
     #{
-        bytes => one_of([0, 0, 40, 200]),
+        bytes => one_of([0, 0, 40, setting(large_bytes)]),
         changes => chance(setting(changes)),
         declines => chance(setting(declines)),
         casts => [{between(1, setting(entities)), script(Depth - 1)} || _ <- lists:seq(1, Count)],
