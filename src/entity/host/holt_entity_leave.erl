@@ -118,6 +118,7 @@ terminate(_Reason, #{name := Type} = Config) ->
         false ->
             ok
     end,
+    ok = holt_last_casts:take_turn(Type),
     await_casts(Config).
 
 -spec await_casts(config()) -> ok.
