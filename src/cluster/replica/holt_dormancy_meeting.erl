@@ -5,12 +5,14 @@
 %% A node without the instance never answers a hello, so each node is asked whether it runs one.
 -module(holt_dormancy_meeting).
 
--export([await/0, candidates/1]).
+-export([await/0, await_put_off/2, candidates/1]).
 
 %% A frozen node delays the first call by this time, which is less than the `settle_ms' of a boot.
 -define(ASK_MS, 800).
 %% A node that runs the instance, and has not greeted by then, has refused this one.
 -define(GREET_MS, 3000).
+%% A frozen node is silent before then, unless `silence_ms' is raised.
+-define(PUT_OFF_MS, 10000).
 
 -spec await() -> ok.
 await() ->
@@ -21,6 +23,18 @@ await() ->
     Try = fun() -> not lists:any(fun is_expected/1, unmet(Peers)) orelse again end,
     _MetOrLate = holt_deadline:poll(Try, Deadline, false),
     ok.
+
+%% @doc Waits while a peer is needed, and one that was frozen at the first use may yet be met.  A
+%% stop would wait for it likewise, had it been a member.
+-spec await_put_off(Instance :: atom(), NeedsPeer :: fun(() -> boolean())) -> ok.
+await_put_off(Name, NeedsPeer) ->
+    Try = fun() ->
+        case unmet(holt_dormancy:put_off(Name)) =/= [] andalso NeedsPeer() of
+            true -> again;
+            false -> ok
+        end
+    end,
+    holt_deadline:poll(Try, holt_deadline:new(?PUT_OFF_MS), ok).
 
 %% @doc Returns the nodes that the default instance would accept as members.
 -spec candidates([node()]) -> [node()].
@@ -39,6 +53,8 @@ is_expected(Node) ->
         not holt_release:is_refused(Node) andalso candidates([Node]) =/= [].
 
 -spec unmet([node()]) -> [node()].
+unmet([]) ->
+    [];
 unmet(Nodes) ->
     lists:usort([Node || Part <- holt_dormancy:parts(), Node <- Nodes -- met(Part)]).
 

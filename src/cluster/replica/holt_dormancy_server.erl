@@ -126,7 +126,7 @@ terminate(_Crash, _Data) -> ok.
 
 -spec heard(atom(), pid(), holt_dormancy_core:status(), holt_dormancy:role(), #data{}) -> #data{}.
 heard(accepted, Pid, Status, Role, Data) ->
-    ok = holt_dormancy:note_peer(node(Pid), Role),
+    ok = holt_dormancy:note_peer(node(Pid), Role, Status),
     ok = holt_heartbeat:watch(node(Pid)),
     Event = map_get(Role, #{hosting => announced, call_only => exited}),
     step({announced, peer(Pid), Status}, count_voters({Event, node(Pid)}, Data));

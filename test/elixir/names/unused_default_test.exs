@@ -183,6 +183,35 @@ defmodule Holt.UnusedDefaultTest do
   end
 
   @tag :extended
+  test "a stop moves the processes to a peer that was frozen at the first use" do
+    [a, b] = nodes = cluster(2, env: [holt: [silence_ms: 3_600_000]]).nodes
+    assert_quiet(nodes)
+    :ok = Test.freeze(b)
+    assert {:timeout, _} = catch_exit(Test.call(a, Holt, :call, [:cart, :get, 1]))
+    {:ok, _} = Test.call(a, Holt, :register_name, [:cart | @agent])
+
+    leave = Task.async(Test, :call, [a, :holt_supervisor_leave, :leave, [List.last(@parts)]])
+    assert Task.yield(leave, 500) == nil
+    :ok = Test.thaw(b)
+    :ok = Task.await(leave, 60_000)
+    assert Test.call(b, Holt, :call, [:cart, get(), 60_000]) == %{}
+    assert node(Test.call(b, Holt, :whereis_name, [:cart])) == b
+  end
+
+  @tag :extended
+  test "a peer counts for readiness while a first use meets it" do
+    [a, b] = nodes = cluster(2).nodes
+    assert_quiet(nodes)
+    replica = Test.call(b, :holt_remote, :process_name, [:holt_default])
+    :ok = Test.call(b, :sys, :suspend, [replica])
+    use = Task.async(Test, :call, [a, Holt, :whereis_name, [:cart]])
+    Lab.await(fn -> not Test.call(a, :holt_dormancy, :is_quiet, [:holt_default]) end)
+    assert ready?(a, 2)
+    :ok = Test.call(b, :sys, :resume, [replica])
+    Task.await(use, 60_000)
+  end
+
+  @tag :extended
   test "nodes that share no other instance watch, redial and count each other" do
     [a, b] = nodes = cluster(2, children: [], env: [holt: [silence_ms: 2000]]).nodes
     assert_quiet(nodes)
