@@ -8,10 +8,13 @@
 -module(holt_entity_envelope).
 
 -export([wrap/2, unwrap/1, to_binary/1, from_binary/1, split/1, join/2]).
+-export([as_ordinary/1, is_ordinary/1]).
 
 -export_type([context/0]).
 
 -define(TAG, '$holt_context').
+%% No type has this among its context modules, so none restores it.
+-define(ORDINARY, {?MODULE, ordinary}).
 
 -type context() :: [{module(), Captured :: term()}].
 -type operation() :: holt_entity_protocol:operation().
@@ -25,6 +28,16 @@ wrap(Message, Context) -> {?TAG, Context, Message}.
 -spec unwrap(term()) -> {Message :: term(), context()}.
 unwrap({?TAG, Context, Message}) -> {Message, Context};
 unwrap(Message) -> {Message, []}.
+
+%% @doc Marks an ordinary cast that is stored.  It is still dropped if its handler fails.
+-spec as_ordinary(term()) -> term().
+as_ordinary(Wrapped) ->
+    {Message, Context} = unwrap(Wrapped),
+    wrap(Message, [?ORDINARY | Context]).
+
+-spec is_ordinary(term()) -> boolean().
+is_ordinary(Wrapped) ->
+    lists:member(?ORDINARY, element(2, unwrap(Wrapped))).
 
 -spec has_context(term()) -> boolean().
 has_context({?TAG, _Context, _Message}) -> true;

@@ -60,6 +60,8 @@
     parting = none :: none | shutdown | {shutdown, process_redistribution},
     used_ms :: integer(),
     timeout = none :: holt_entity_idle:pending(),
+    %% The writes with casts of holt_last_casts.
+    stranded = [] :: [{Write :: pos_integer(), Casts :: pos_integer()}],
     %% For holt_entity_shortcut.  It is `unknown' after each step.
     shortcut = unknown :: shortcut() | unknown,
 

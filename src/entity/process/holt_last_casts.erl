@@ -84,7 +84,8 @@ is_lasting(Node) ->
 %% @doc Holds a stranded cast of the calling entity back.
 -spec hold(address(), holt_stored_casts:kind(), Message :: term()) -> ok.
 hold(Receiver, Kind, Message) ->
-    _ = put(?KEY, holt_stored_casts:add(Receiver, Kind, Message, take())),
+    Ordinary = holt_entity_envelope:as_ordinary(Message),
+    _ = put(?KEY, holt_stored_casts:add(Receiver, Kind, Ordinary, take())),
     ok.
 
 %% @doc Removes the casts that the last callback has left, even if it has crashed afterwards.

@@ -7,6 +7,7 @@ defmodule Holt.LastCastsTest do
 
   @moduletag timeout: 300_000
   @types [Early, Late]
+  @poisoned "SELECT count(*) FROM holt_store WHERE position('poisons' IN key) > 0"
 
   setup_all do: [db: Holt.TestDatabase.start()]
 
@@ -27,6 +28,32 @@ defmodule Holt.LastCastsTest do
   test "a restart of all nodes together", context do
     context = %{context | children: context.children ++ [Lab.Stopping.Brake]}
     restart(context, 2, 5, &stop_with_skew/1)
+  end
+
+  @tag :extended
+  test "one whose handler fails is dropped, and holds up no stored cast", context do
+    session = {:poisons, Early, :receiver}
+    [old] = start(context, 1)
+    0 = Test.call(old, Early, :call, [session, :get])
+    :ok = Test.shutdown(old)
+    assert :holt_ct_postgres.sql(context.db, @poisoned) == {:ok, [[1]]}
+
+    [new] = start(context, 1)
+    :ok = Test.call(new, Early, :call, [session, {:report_to, Early, :receiver}])
+    Lab.await(fn -> Test.call(new, Early, :peek, [:receiver]) == {:ok, 1} end, 30_000)
+  end
+
+  @tag :extended
+  test "one that cannot be stored is logged", context do
+    [node] = start(context, 1)
+    :ok = Test.call(node, Early, :call, [{:stored, Early, :receiver}, :add])
+    file = Path.join(System.tmp_dir!(), "holt-last-casts-#{node}.log")
+    on_exit(fn -> File.rm(file) end)
+    :ok = :holt_ct_log.record(node, file)
+    :ok = :holt_ct_postgres.crash(context.db)
+    on_exit(fn -> :holt_ct_postgres.recover(context.db) end)
+    :ok = Test.shutdown(node)
+    assert [_] = :holt_ct_log.lines_in(file, ~c"gave up delivering 1 casts")
   end
 
   @tag :extended
