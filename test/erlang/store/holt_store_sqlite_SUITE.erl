@@ -125,9 +125,11 @@ damage_in_a_large_file_ends_all_writes(Config) ->
     stop(),
     ok = file:delete(Path).
 
-%% Leaves a file as after a crash, with a change that is only in its write-ahead log.
+%% Leaves a file as after a crash, with a change that is only in its write-ahead log.  The first
+%% statement opens the file, which empties the log.
 crash_with(Path, Sql, Config) ->
     Live = fixture(Config),
+    write(handle(Live), "SELECT 1"),
     write(handle(Live), Sql),
     {ok, _} = file:copy(<<Live/binary, "-wal">>, <<Path/binary, "-wal">>).
 
