@@ -18,7 +18,7 @@ section(Setup, Rounds) ->
     bench_rows:title("fields", "1,000 maps, of which a query selects 10"),
     Large = [#{id => N, tag => <<"abc">>, on => true} || N <- lists:seq(1, 300)],
     ok = rows(Setup, "small", <<"a name">>, #{elixir => 3}, Rounds),
-    rows(Setup, "10 kB", Large, #{elixir => 200}, Rounds).
+    rows(Setup, "10 kB", Large, #{elixir => 3}, Rounds).
 
 -spec rows(bench_nodes:setup(), string(), Rest :: term(), Goals :: map(), pos_integer()) -> ok.
 rows(Setup, Size, Rest, Goals, Rounds) ->
