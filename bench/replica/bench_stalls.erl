@@ -374,6 +374,7 @@ drop(ets) ->
     true = ets:delete_all_objects(bench_ets),
     ok.
 
+swept({cancelled, _Owners}) -> swept(more);
 swept(more) -> swept(holt_nif:sweep());
 swept(done) -> ok.
 

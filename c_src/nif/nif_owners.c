@@ -42,6 +42,7 @@ nif_owners_deinit(struct nif_owners *owners, struct holt_mem *mem)
   while (owners->first != NULL) {
     drop_first(owners, mem);
   }
+  nif_monitors_deinit(&owners->monitors);
 }
 
 bool
@@ -98,20 +99,30 @@ nif_owners_watch(ErlNifEnv *env, struct nif_instance *instance)
   }
   const bool any = instance->owners.first != NULL;
   const unsigned count = take(instance, owners);
-  const bool more = instance->owners.first != NULL;
+  const bool prunes_more = nif_monitors_prune(env, &instance->owners.monitors);
+  const bool more = instance->owners.first != NULL || prunes_more;
   instance->owners.awaited = any;
   nif_unlock(env, instance);
 
   /* Without the lock: from now on they are known until they end. */
+  struct nif_monitor set[NIF_OWNERS_BATCH];
+  unsigned living = 0;
   unsigned dead = 0;
   for (unsigned i = 0; i < count; i++) {
-    if (enif_monitor_process(env, instance, &owners[i].pid, NULL) != 0) {
+    set[living].pid = owners[i].pid;
+    if (enif_monitor_process(env, instance, &owners[i].pid,
+                             &set[living].handle) == 0) {
+      living++;
+    } else {
       owners[dead++] = owners[i];
     }
   }
-  if (dead > 0 && !nif_fault(UNWATCHED)) {
+  if (count > 0) {
     nif_lock_anyway(instance);
-    for (unsigned i = 0; i < dead; i++) {
+    for (unsigned i = 0; i < living; i++) {
+      nif_monitors_add(&instance->owners.monitors, &set[i]);
+    }
+    for (unsigned i = 0; i < dead && !nif_fault(UNWATCHED); i++) {
       holt_replica_owner_dead(instance->replica, owners[i].id,
                               owners[i].serial);
     }

@@ -28,6 +28,7 @@
 #include <holt/replica.h>
 
 #include "nif_local.h"
+#include "nif_monitors.h"
 
 /* So many take some 0.2 ms. */
 #define NIF_OWNERS_BATCH 128u
@@ -40,6 +41,7 @@ struct nif_owners {
   struct nif_owners_chunk *last;
   uint32_t taken; /* Of the first chunk. */
   bool awaited;   /* The replica process will come without being woken. */
+  struct nif_monitors monitors;
 };
 
 void nif_owners_deinit(struct nif_owners *owners, struct holt_mem *mem);

@@ -632,17 +632,22 @@ enif_release_resource(void *object)
   weak_drop(resource);
 }
 
+/* What an ErlNifMonitor holds.  The watch may have been freed. */
+struct handle {
+  struct process *process;
+  uintptr_t watch;
+};
+
 int
 enif_monitor_process(ErlNifEnv *env, void *object, const ErlNifPid *pid,
                      ErlNifMonitor *monitor)
 {
-  if (monitor != NULL) {
-    fake_die("monitors have no names");
-  }
   struct resource *const resource = resource_of(object);
   struct process *const process = process_of(env->library->vm, pid);
   struct watch *const watch = must(malloc(sizeof *watch));
   watch->resource = resource;
+  const struct handle handle = { process, (uintptr_t)watch };
+  memcpy(monitor, &handle, sizeof handle);
   pthread_mutex_lock(&process->lock);
   const bool alive =
     atomic_load_explicit(&process->alive, memory_order_relaxed);
@@ -656,6 +661,33 @@ enif_monitor_process(ErlNifEnv *env, void *object, const ErlNifPid *pid,
     free(watch);
   }
   return alive ? 0 : 1;
+}
+
+int
+enif_demonitor_process([[maybe_unused]] ErlNifEnv *env, void *object,
+                       const ErlNifMonitor *monitor)
+{
+  struct resource *const resource = resource_of(object);
+  struct handle handle;
+  memcpy(&handle, monitor, sizeof handle);
+  pthread_mutex_lock(&handle.process->lock);
+  struct watch **link = &handle.process->watches;
+  while (*link != NULL &&
+         ((uintptr_t)*link != handle.watch || (*link)->resource != resource)) {
+    link = &(*link)->next;
+  }
+  struct watch *const watch = *link;
+  if (watch != NULL) {
+    *link = watch->next;
+  }
+  pthread_mutex_unlock(&handle.process->lock);
+  if (watch == NULL) {
+    return 1;
+  }
+  /* The caller's reference keeps the resource. */
+  atomic_fetch_sub_explicit(&resource->weak, 1, memory_order_relaxed);
+  free(watch);
+  return 0;
 }
 
 /*--------------------------------------------------------------------

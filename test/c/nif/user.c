@@ -282,7 +282,7 @@ user_close(struct user *user)
 bool
 user_sweep(struct user *user)
 {
-  return fake_call(user->env, "sweep", 0, NULL) == atom("more");
+  return fake_call(user->env, "sweep", 0, NULL) != atom("done");
 }
 
 void

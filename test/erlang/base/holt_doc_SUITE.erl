@@ -47,7 +47,7 @@ markup_is_converted(_Config) ->
         ?assertNotEqual({Part, nomatch}, {Part, string:find(Text, Part)})
      || Part <- ["`register/3`", "\n## Options\n", "\n- `pid`: the", "\n```erlang\n1> {ok, _}"]
     ],
-    ?assertEqual([hidden], [Doc || {{function, encode, 1}, _, _, Doc, _} <- Docs]),
+    ?assertEqual([hidden], [Doc || {{function, decode, 1}, _, _, Doc, _} <- Docs]),
     ?assertMatch([#{}], [Doc || {{type, key, 0}, _, _, Doc, _} <- Docs]),
     Shown = shell_docs:render(holt_registry, lookup, 2, Chunk, #{ansi => false}),
     ?assertNotEqual(nomatch, string:find(Shown, "pairs registered under")).

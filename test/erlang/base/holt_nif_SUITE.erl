@@ -977,6 +977,7 @@ open(Config, Options) ->
     ok = holt_nif:open(Name, Options),
     Name.
 
+sweep({cancelled, _Owners}) -> sweep(more);
 sweep(more) -> sweep(holt_nif:sweep());
 sweep(done) -> ok.
 

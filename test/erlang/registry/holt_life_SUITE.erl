@@ -25,6 +25,7 @@ all() ->
         plain_registry_calls_no_supervisor,
         hundred_processes_one_name,
         dying_processes_leave_nothing,
+        monitors_may_be_listed_while_an_instance_is_freed,
         terminating_process_may_do_anything,
         waiting_for_an_instance_that_stops,
         update_races_with_a_new_holder,
@@ -451,6 +452,25 @@ measure(Pids) ->
         subscriptions => ets:info(holt_subscriptions, size),
         bytes => erlang:memory(system)
     }.
+
+%% The list has a reference to the instance.  One that is made too late crashes the VM.
+monitors_may_be_listed_while_an_instance_is_freed(_Config) ->
+    Owner = spawn_link(timer, sleep, [infinity]),
+    Monitors = fun() -> length(element(2, process_info(Owner, monitored_by))) end,
+    Lister = spawn_link(fun List() ->
+        _ = Monitors(),
+        true = garbage_collect(),
+        List()
+    end),
+    Round = fun(_) ->
+        {ok, Registry} = holt_registry:start_link(#{name => listed_monitors}),
+        yes = holt_registry:register_name({listed_monitors, key}, Owner),
+        holt_test:wait_until(fun() -> Monitors() =:= 1 end, ?CALL_MS),
+        ok = gen_server:stop(Registry),
+        holt_test:wait_until(fun() -> Monitors() =:= 0 end, ?CALL_MS)
+    end,
+    lists:foreach(Round, lists:seq(1, ?ROUNDS)),
+    [unlink(Pid) andalso exit(Pid, kill) || Pid <- [Lister, Owner]].
 
 %%--------------------------------------------------------------------
 %% Helpers

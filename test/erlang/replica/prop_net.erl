@@ -69,6 +69,7 @@ delete(#net{instances = Instances}) ->
     _ = [ok = holt_nif:close(Instance) || Instance <- Instances],
     sweep(holt_nif:sweep()).
 
+sweep({cancelled, _Owners}) -> sweep(more);
 sweep(more) -> sweep(holt_nif:sweep());
 sweep(done) -> forget_wakes().
 
