@@ -9,10 +9,14 @@
 %% link and monitor to a process of that child's node.
 %%
 %% A child that follows may pass the exit on, so the search that finds it has its new ties reported
-%% too.  Those of `monitor/3' are left out: calls use it, and most followers outlive their callers.
+%% too.
 %%
-%% The reports come from meta tracing, which sets no flag on any process, and so leaves a user's
-%% tracer alone.  One may arrive after the exit of the process that has caused it.
+%% Calls are reported only if they go to another node that has a stopping child.  Most followers
+%% outlive their callers, and a report would cost as much as a local call.
+%%
+%% The reports come from meta tracing, which sets no flag on any process.  One may arrive after the
+%% exit of the process that has caused it.  A function has only one such trace, so that of a user is
+%% left alone.  This node then takes any `shutdown' during the stop for one that was passed on.
 -module(holt_late_ties).
 
 -behaviour(gen_server).
@@ -25,8 +29,11 @@
 %% `{{Node, role()}}' while the ties to that node's processes are reported.
 -define(WATCHED, holt_late_ties_nodes).
 -define(TICK_MS, 500).
+%% The function that monitors the server in a call.
+-define(CALL, {gen, do_call, 4}).
 
 -type role() :: stopping | following.
+-type match_spec() :: [{Arguments :: [atom()], Guards :: [tuple()], Body :: [tuple()]}].
 -type row() :: {pid(), role(), holt_deadline:deadline() | none}.
 %% `sweeping': these rows are over, but the reports about them may be on their way.
 -type state() :: idle | watching | {sweeping, reference(), Over :: [row()]}.
@@ -190,23 +197,59 @@ update_nodes() ->
     true = ets:delete_all_objects(?WATCHED),
     Nodes = lists:usort(ets:select(?LEADERS, [{{'$1', '$2', '_'}, [], [{{{node, '$1'}, '$2'}}]}])),
     _ = Nodes =:= Before orelse report_ties_to(Nodes),
+    _ = lacks_reports(Nodes) andalso holt_marks:note_stop(node),
     true = ets:insert(?WATCHED, [{Key} || Key <- Nodes]),
     Nodes.
 
+%%--------------------------------------------------------------------
+%% The traces
+
 -spec report_ties_to([{node(), role()}]) -> ok.
 report_ties_to(Nodes) ->
-    All = [Node || {Node, _Role} <- Nodes],
-    _ = report(link, ['$1'], All),
-    _ = report(monitor, [process, '$1'], All),
-    _ = report(monitor, [process, '$1', '_'], [Node || {Node, stopping} <- Nodes]),
+    _ = [trace(Function, Match) || {Function, Match} <- traces(Nodes), tracer(Function) =/= user],
     ok.
 
--spec report(link | monitor, Arguments :: [atom()], [node()]) -> non_neg_integer().
-report(Name, Arguments, []) ->
-    erlang:trace_pattern({erlang, Name, length(Arguments)}, false, [meta]);
-report(Name, Arguments, Nodes) ->
-    Match = [
-        {Arguments, [{is_pid, '$1'}, {'=:=', {node, '$1'}, {const, Node}}], [{message, '$1'}]}
+-spec lacks_reports([{node(), role()}]) -> boolean().
+lacks_reports(Nodes) ->
+    Tracers = [tracer(Function) || {Function, [_ | _]} <- traces(Nodes)],
+    lists:any(fun(Tracer) -> Tracer =/= server end, Tracers).
+
+%% Even a trace that reports nothing slows its function.  Most calls use `monitor/3', so it is
+%% traced only for their sake.
+-spec traces([{node(), role()}]) -> [{mfa(), match_spec()}].
+traces(Nodes) ->
+    WithCalls = [Node || {Node, stopping} <- Nodes, Node =/= node()],
+    Others = lists:usort([Node || {Node, _Role} <- Nodes]) -- WithCalls,
+    UnlessCall = {'andalso', {'=/=', {caller}, {const, ?CALL}}, '$1'},
+    [
+        {{erlang, link, 1}, match(['$1'], WithCalls ++ Others, '$1')},
+        {{erlang, monitor, 2},
+            match([process, '$1'], WithCalls, '$1') ++ match([process, '$1'], Others, UnlessCall)},
+        {{erlang, monitor, 3}, match([process, '$1', '_'], WithCalls, '$1')}
+    ].
+
+%% There is no report if `Message' comes to `false'.
+-spec match(Arguments :: [atom()], [node()], Message :: term()) -> match_spec().
+match(Arguments, Nodes, Message) ->
+    [
+        {Arguments, [{is_pid, '$1'}, {'=:=', {node, '$1'}, {const, Node}}], [{message, Message}]}
      || Node <- Nodes
-    ],
-    erlang:trace_pattern({erlang, Name, length(Arguments)}, Match, [{meta, self()}]).
+    ].
+
+-spec trace(mfa(), match_spec()) -> non_neg_integer().
+trace(Function, []) -> erlang:trace_pattern(Function, false, [meta]);
+trace(Function, Match) -> erlang:trace_pattern(Function, Match, [{meta, self()}]).
+
+%% A meta trace also replaces a global one, but goes with a local one.
+-spec tracer(mfa()) -> server | user | none.
+tracer(Function) ->
+    case {erlang:trace_info(Function, meta), erlang:trace_info(Function, traced)} of
+        {_, {traced, global}} -> user;
+        {{meta, Server}, _} when Server =:= self() -> server;
+        {{meta, Pid}, _} when is_pid(Pid) -> user_if(is_process_alive(Pid));
+        {{meta, Other}, _} -> user_if(Other =/= false andalso Other =/= [])
+    end.
+
+-spec user_if(boolean()) -> user | none.
+user_if(true) -> user;
+user_if(false) -> none.

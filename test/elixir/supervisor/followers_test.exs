@@ -84,6 +84,45 @@ defmodule Holt.FollowersTest do
     Lab.await(fn -> Enum.map([a, b], traced) == [all: false, all: false] end)
   end
 
+  test "a supervisor's stop has no local call reported" do
+    {[_a, b], room, stop} = hold_stop()
+    server = outsider(b)
+    reports = Test.call(b, Process, :whereis, [:holt_late_ties])
+    :ok = Test.call(b, :sys, :suspend, [reports])
+    callers = for ms <- [5000, :infinity], do: {outsider(b), ms}
+
+    for {caller, ms} <- callers,
+        do: :ok = run(caller, {GenServer, :call, [server, {Function, :identity, [:ok]}, ms]})
+
+    follower = follow(outsider(b), :monitor, room)
+    Lab.await(fn -> follower in reported(reports) end)
+    assert for({caller, _ms} <- callers, caller in reported(reports), do: caller) == []
+    :ok = Test.call(b, :sys, :resume, [reports])
+    go(room)
+    :ok = Task.await(stop, :infinity)
+  end
+
+  test "a user's traces outlast a stop, and a late follower still runs again" do
+    {[a, b], room, stop} =
+      hold_stop(fn [a, _b] ->
+        trace(a, {:erlang, :monitor, 2}, [{[:none, :_], [], []}], meta: outsider(a))
+        trace(a, {:erlang, :link, 1}, true, [:global])
+      end)
+
+    :ok = Test.call(b, :sys, :suspend, [:holt_followers])
+    late = follow(child(a, :late), :monitor, room)
+    go(room)
+    Lab.await(fn -> not alive?(room) end)
+    :ok = Test.call(b, :sys, :resume, [:holt_followers])
+    :ok = Task.await(stop, :infinity)
+    await_only([a, b], [:room, :late], [room, late], 1)
+
+    Lab.await(fn -> Test.call(a, :sys, :get_state, [:holt_late_ties]) == :idle end)
+    info = &elem(Test.call(a, :erlang, :trace_info, [&1, &2]), 1)
+    assert info.({:erlang, :monitor, 2}, :meta_match_spec) == [{[:none, :_], [], []}]
+    assert info.({:erlang, :link, 1}, :traced) == :global
+  end
+
   test "the follower of a singleton with a lease runs again" do
     [a, b] = Lab.ready(Lab.Shared.start(children: [spec(:jobs)], default: false), [:jobs])
     book = Lab.book(a)
@@ -186,6 +225,29 @@ defmodule Holt.FollowersTest do
   defp cluster(count) do
     cluster = Test.start_cluster(count, children: [spec(:jobs)], env: [holt: [default: false]])
     Lab.ready(cluster.nodes, [:jobs])
+  end
+
+  # Stops the second node's supervisor of rooms, whose only room waits in `terminate/2`.
+  defp hold_stop(prepare \\ fn _nodes -> :ok end) do
+    children = [spec(:jobs), Map.put(spec(:rooms), :restart, :temporary)]
+    [a, b] = Lab.ready(Lab.Shared.start(children: children, default: false), [:jobs, :rooms])
+    prepare.([a, b])
+    book = Lab.book(a)
+    room = child(b, :room, supervisor: :rooms, in_terminate: {Finding, :obey_on, [b, book]})
+    stop = Task.async(fn -> Test.call(b, :holt_supervisor, :stop, [:rooms]) end)
+    held(book, room)
+    {[a, b], room, stop}
+  end
+
+  defp trace(node, function, match, flags) do
+    set = &(1 = Test.call(node, :erlang, :trace_pattern, [function, &1, &2]))
+    set.(match, flags)
+    on_exit(fn -> for kind <- [:meta, :global], do: set.(false, [kind]) end)
+  end
+
+  defp reported(server) do
+    {:messages, messages} = Test.call(node(server), Process, :info, [server, :messages])
+    for {:trace_ts, pid, :call, _function, _leader, _time} <- messages, do: pid
   end
 
   defp child(node, key, options \\ []) do
