@@ -26,7 +26,7 @@
 -define(PAUSE, {4, 20, 500}).
 -define(ROUND, {10, 100, 3000}).
 
--type request() :: {Sources :: [pid()], {Keeper :: pid(), reference()} | none}.
+-type request() :: {[holt_ties:change()], {Keeper :: pid(), reference()} | none}.
 
 -record(round, {
     id = make_ref() :: reference(),
@@ -64,10 +64,10 @@ mark_and_wait(Pids) ->
     after 2 * ?ANSWER_MS -> ok
     end.
 
-%% @doc Includes a process in the next search alone.
--spec search_once(pid()) -> ok.
-search_once(Pid) ->
-    gen_server:cast(?MODULE, {search_once, Pid}).
+%% @doc Includes a source or a tie in the next search alone.
+-spec search_once(holt_ties:change()) -> ok.
+search_once(Change) ->
+    gen_server:cast(?MODULE, {search_once, Change}).
 
 %% @doc Includes these processes in the repeated search.
 -spec watch([pid()]) -> ok.
@@ -95,8 +95,8 @@ handle_call(_Request, _From, Data) ->
 
 %% @private
 -spec handle_cast(term(), #data{}) -> {noreply, #data{}}.
-handle_cast({search_once, Pid}, Data) ->
-    {noreply, ask({[Pid], none}, Data)};
+handle_cast({search_once, Change}, Data) ->
+    {noreply, ask({[Change], none}, Data)};
 handle_cast({watch, Pids, Asker}, Data) ->
     {noreply, add(Pids, Asker, Data)};
 handle_cast({unwatch, Pid, Asker}, #data{watched = Watched} = Data) ->
@@ -107,21 +107,25 @@ handle_cast(_Message, Data) ->
 %% @private
 -spec handle_info(term(), #data{}) -> {noreply, #data{}}.
 handle_info({mark, {Pids, Asker, Ref}}, Data) ->
-    {noreply, add(Pids, Asker, ask({Pids, {Asker, Ref}}, Data))};
+    {noreply, add(Pids, Asker, ask({sources(Pids), {Asker, Ref}}, Data))};
 handle_info(search, #data{asked = Asked} = Data) ->
-    {_Ms, Searched} = search([Pid || {Pids, _} <- Asked, Pid <- Pids], Data),
+    {_Ms, Searched} = search([Change || {Changes, _} <- Asked, Change <- Changes], Data),
     _ = [Keeper ! {Ref, marked} || {_, {Keeper, Ref}} <- Asked],
     {noreply, Searched#data{asked = []}};
 handle_info(repeat, #data{watched = Watched} = Data) ->
     IsAlive = fun({Pid, _Asker}, []) -> node(Pid) =:= node() andalso is_process_alive(Pid) end,
     Alive = maps:filter(IsAlive, Watched),
-    Sources = lists:usort([Pid || {Pid, _Asker} <- maps:keys(Alive)]),
+    Sources = sources(lists:usort([Pid || {Pid, _Asker} <- maps:keys(Alive)])),
     {Ms, Searched} = search(Sources, Data#data{watched = Alive}),
     {noreply, repeat_after(scale(Ms, ?PAUSE), Searched#data{will_repeat = false})};
 handle_info({{answered, Node}, _Monitor, process, _, _}, #data{silent = Silent} = Data) ->
     {noreply, Data#data{silent = maps:remove(Node, Silent)}};
 handle_info(_Message, Data) ->
     {noreply, Data}.
+
+-spec sources([pid()]) -> [holt_ties:change()].
+sources(Pids) ->
+    [{source, Pid} || Pid <- Pids].
 
 -spec ask(request(), #data{}) -> #data{}.
 ask(Request, #data{asked = Asked} = Data) ->
@@ -146,17 +150,17 @@ scale(Ms, {Factor, Min, Max}) ->
     min(max(Factor * Ms, Min), Max).
 
 %% Also returns the time that it took.
--spec search(Sources :: [pid()], #data{}) -> {Ms :: non_neg_integer(), #data{}}.
+-spec search([holt_ties:change()], #data{}) -> {Ms :: non_neg_integer(), #data{}}.
 search([], Data) ->
     {0, Data};
-search(Sources, #data{round = Last} = Data) ->
+search(Changes, #data{round = Last} = Data) ->
     Began = holt_deadline:now_ms(),
     Round =
         case Began - Last#round.began < scale(Last#round.longest_ms, ?ROUND) of
             true -> Last;
             false -> #round{}
         end,
-    Searched = spread([{source, Pid} || Pid <- Sources], Data#data{round = Round}),
+    Searched = spread(Changes, Data#data{round = Round}),
     Ms = holt_deadline:now_ms() - Began,
     {Ms, Searched#data{round = Round#round{longest_ms = max(Ms, Round#round.longest_ms)}}}.
 

@@ -8,8 +8,9 @@
 %% the child's gate closes, which is before the first search.  From then on, the VM reports each new
 %% link and monitor to a process of that child's node.
 %%
-%% A child that follows may pass the exit on, so the search that finds it has its new ties reported
-%% too.
+%% A process that follows may pass the exit on, so the search that finds it has its new ties
+%% reported too.  Its own node notes it before the look at it, and so misses no tie.  Another node
+%% misses those that it makes before the announcement arrives.
 %%
 %% Calls are reported only if they go to another node that has a stopping child.  Most followers
 %% outlive their callers, and a report would cost as much as a local call.
@@ -21,13 +22,15 @@
 
 -behaviour(gen_server).
 
--export([new_tables/0, note_stopping/1, announce_followers/1, await_reports/0]).
+-export([new_tables/0, note_stopping/1, note_reached/1, announce_followers/1, await_reports/0]).
 -export([start_link/0, init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
-%% Those children, on any node: `{Pid, stopping, none}' or `{Pid, following, Deadline}'.
+%% Those processes, on any node: `{Pid, stopping, none}' or `{Pid, following, Deadline}'.
 -define(LEADERS, holt_late_ties).
 %% `{{Node, role()}}' while the ties to that node's processes are reported.
 -define(WATCHED, holt_late_ties_nodes).
+%% In holt_node_facts: whether any of those children is stopping.
+-define(IS_STOP, {?MODULE, is_stop}).
 -define(TICK_MS, 500).
 %% The function that monitors the server in a call.
 -define(CALL, {gen, do_call, 4}).
@@ -60,13 +63,29 @@ note_stopping(Pid) ->
             ok
     end.
 
-%% @doc Has all nodes report the new ties to these local children, which a search has reached.  Each
-%% round of searches repeats this.
+%% @doc To be called before a search looks at a local process, which it then announces.
+-spec note_reached(pid()) -> ok.
+note_reached(Pid) ->
+    Row = {Pid, following, holt_deadline:new(holt_marks:stop_ms())},
+    _ = is_stop() andalso ets:insert_new(?LEADERS, Row),
+    ok.
+
+-spec is_stop() -> boolean().
+is_stop() ->
+    holt_node_facts:get(?IS_STOP) =:= true.
+
+%% @doc Has all nodes report the new ties to these local processes, which a search has reached.
+%% Each round of searches repeats this.  A node that stops needs no reports itself, and its peers
+%% know its stopping children already.
 -spec announce_followers([pid()]) -> ok.
 announce_followers(Reached) ->
-    Pids = [Pid || not holt_phase:is_leaving(), Pid <- Reached, not is_stopping(Pid)],
+    {Pids, Nodes} =
+        case holt_phase:is_leaving() of
+            true -> {[Pid || Pid <- Reached, not holt_gate:is_leaving(Pid)], nodes()};
+            false -> {[Pid || Pid <- Reached, not is_stopping(Pid)], [node() | nodes()]}
+        end,
     Message = {following, node(), Pids},
-    _ = [holt_send:offer({?MODULE, Node}, Message) || Pids =/= [], Node <- [node() | nodes()]],
+    _ = [holt_send:offer({?MODULE, Node}, Message) || Pids =/= [], Node <- Nodes],
     ok.
 
 -spec is_stopping(pid()) -> boolean().
@@ -129,15 +148,17 @@ handle_info({trace_ts, Follower, call, {erlang, _, Arguments}, Leader, _Time}, S
     _ =
         case ets:lookup(?LEADERS, Leader) of
             [{_, stopping, _}] -> note_follower(Follower);
-            [{_, following, _}] -> length(Arguments) < 3 andalso note_follower(Follower);
+            [{_, following, _}] -> length(Arguments) < 3 andalso note_tie(Follower, Leader);
             [] -> false
         end,
     {noreply, State};
 handle_info({following, Node, Pids}, State) when length(Pids) > 0 ->
     %% A reported process is searched from, and so announced.  That must not go on after the stop.
-    case ets:match(?WATCHED, {{'_', stopping}}) of
-        [] -> {noreply, State};
-        [_ | _] -> {noreply, note_following(Node, Pids, State)}
+    case {is_stop(), State} of
+        {true, _} -> {noreply, note_following(Node, Pids, State)};
+        %% The search may have noted a process just as the stop ended.
+        {false, idle} -> {noreply, watch()};
+        {false, _} -> {noreply, State}
     end;
 handle_info(tick, watching) ->
     Over = lists:filter(fun is_over/1, ets:tab2list(?LEADERS)),
@@ -157,7 +178,15 @@ terminate(_Reason, _State) -> report_ties_to([]).
 -spec note_follower(pid()) -> ok | false.
 note_follower(Pid) ->
     Pid =/= whereis(holt_gate) andalso holt_ties:note_source(Pid) =:= new andalso
-        holt_followers:search_once(Pid).
+        holt_followers:search_once({source, Pid}).
+
+%% The leader may be a pool that each request monitors.  So a search goes on only from a child.
+-spec note_tie(Follower :: pid(), Leader :: pid()) -> ok.
+note_tie(Follower, Leader) ->
+    case holt_ties:note_tie(Follower, Leader) of
+        {of_child, Tie} -> holt_followers:search_once(Tie);
+        _OfOtherOrIgnored -> ok
+    end.
 
 -spec note_following(node(), [pid()], state()) -> state().
 note_following(Node, Pids, State) ->
@@ -197,6 +226,7 @@ update_nodes() ->
     true = ets:delete_all_objects(?WATCHED),
     Nodes = lists:usort(ets:select(?LEADERS, [{{'$1', '$2', '_'}, [], [{{{node, '$1'}, '$2'}}]}])),
     _ = Nodes =:= Before orelse report_ties_to(Nodes),
+    ok = holt_node_facts:put(?IS_STOP, lists:keymember(stopping, 2, Nodes)),
     _ = lacks_reports(Nodes) andalso holt_marks:note_stop(node),
     true = ets:insert(?WATCHED, [{Key} || Key <- Nodes]),
     Nodes.
@@ -215,11 +245,12 @@ lacks_reports(Nodes) ->
     lists:any(fun(Tracer) -> Tracer =/= server end, Tracers).
 
 %% Even a trace that reports nothing slows its function.  Most calls use `monitor/3', so it is
-%% traced only for their sake.
+%% traced only for their sake.  A search may reach this node at any moment.
 -spec traces([{node(), role()}]) -> [{mfa(), match_spec()}].
 traces(Nodes) ->
     WithCalls = [Node || {Node, stopping} <- Nodes, Node =/= node()],
-    Others = lists:usort([Node || {Node, _Role} <- Nodes]) -- WithCalls,
+    Own = [node() || Nodes =/= []],
+    Others = lists:usort(Own ++ [Node || {Node, _Role} <- Nodes]) -- WithCalls,
     UnlessCall = {'andalso', {'=/=', {caller}, {const, ?CALL}}, '$1'},
     [
         {{erlang, link, 1}, match(['$1'], WithCalls ++ Others, '$1')},

@@ -11,7 +11,7 @@
 %% linked to all processes of the node.
 -module(holt_ties).
 
--export([new_tables/0, is_reached/1, has_followers/1, note_source/1]).
+-export([new_tables/0, is_reached/1, has_followers/1, note_source/1, note_tie/2]).
 %% For holt_followers, on any node
 -export([search/2]).
 %% For holt_tie_sweeper
@@ -30,7 +30,7 @@
     {source, pid()}
     | {tie, Follower :: pid(), Leader :: pid(), counts()}
     | {untie, Follower :: pid(), Leader :: pid()}.
-%% `reached': the search has looked at a process of a local child.
+%% `reached': the search has looked at a local process.
 -type finding() :: change() | {reached, pid()}.
 
 %% @doc Creates the tables for the calling process.
@@ -60,6 +60,30 @@ note_source(Pid) ->
             IsKnown = ets:member(?TIES, {Pid, Pid}),
             true = ets:insert(?TIES, {{Pid, Pid}, always, holt_deadline:now_ms()}),
             map_get(IsKnown, #{true => known, false => new})
+    end.
+
+%% @doc Records a tie of a local process, at once and without a search from it.
+-spec note_tie(Follower :: pid(), Leader :: pid()) -> {of_child, change()} | of_other | ignored.
+note_tie(Follower, Leader) ->
+    case counts(Follower) of
+        never ->
+            ignored;
+        Its ->
+            Counts = counts_anywhere(Leader),
+            true = ets:insert(?TIES, {{Follower, Leader}, Counts, holt_deadline:now_ms()}),
+            ok = holt_tie_sweeper:wake(),
+            case Its of
+                always -> {of_child, {tie, Follower, Leader, Counts}};
+                after_exit -> of_other
+            end
+    end.
+
+%% A leader on another node is taken for a source anyway.
+-spec counts_anywhere(Leader :: pid()) -> counts().
+counts_anywhere(Leader) ->
+    case node(Leader) =/= node() orelse counts(Leader) =:= always of
+        true -> always;
+        false -> after_exit
     end.
 
 %%--------------------------------------------------------------------
@@ -108,16 +132,18 @@ apply_change({untie, Follower, Leader}, _When) ->
 
 %% A caller monitors its server only until it has the reply.
 -spec look(Leader :: pid(), counts() | never, {reference(), Now :: integer()}) -> [finding()].
+look(_Leader, never, _When) ->
+    [];
 look(Leader, Counts, {Round, Now}) ->
-    case Counts =/= never andalso ties_of(Leader) of
+    ok = holt_late_ties:note_reached(Leader),
+    case ties_of(Leader) of
         {Linked, Monitoring} ->
             {_Round, Before} = last_look(Leader, Round),
             true = ets:insert(?LOOKS, {{Leader, node(Round)}, {Round, Monitoring}, Now}),
             Followers = ordsets:union(Linked, Monitoring),
-            [{reached, Leader} || Counts =:= always] ++
-                [{untie, Pid, Leader} || Pid <- ordsets:subtract(Before, Followers)] ++
-                [{tie, Pid, Leader, Counts} || Pid <- Followers];
-        _ExitedOrNever ->
+            Untied = [{untie, Pid, Leader} || Pid <- ordsets:subtract(Before, Followers)],
+            [{reached, Leader} | Untied] ++ [{tie, Pid, Leader, Counts} || Pid <- Followers];
+        exited ->
             []
     end.
 

@@ -84,6 +84,45 @@ defmodule Holt.FollowersTest do
     Lab.await(fn -> Enum.map([a, b], traced) == [all: false, all: false] end)
   end
 
+  test "a late tie to a follower that is no child counts, on any node" do
+    [a, b] = cluster(2)
+    book = Lab.book(a)
+    room = child(b, :room, in_terminate: {Finding, :obey_on, [b, book]})
+    [near, far] = for node <- [a, b], do: follow(outsider(node), :monitor, room)
+    registry = follow(outsider(a, outlives: true), :link, room)
+    [of_near, of_far, job] = for key <- [:of_near, :of_far, :job], do: child(a, key)
+    behind = follow(child(a, :behind), :monitor, of_near)
+
+    stop = Task.async(fn -> Test.shutdown(b) end)
+    held(book, room)
+    announced? = &Test.call(a, :ets, :member, [:holt_late_ties, &1])
+    Lab.await(fn -> Enum.all?([near, far, registry], announced?) end)
+    :ok = Test.call(b, :sys, :suspend, [:holt_followers])
+    for {pid, of} <- [{of_near, near}, {of_far, far}, {job, registry}], do: follow(pid, :link, of)
+    Lab.await(fn -> Test.call(a, :ets, :member, [:holt_ties, {behind, of_near}]) end)
+    finish(job)
+    go(room)
+    :ok = Task.await(stop, :infinity)
+    await_only([a], [:room, :of_near, :of_far, :behind], [of_near, of_far, behind])
+    Test.kill(a)
+  end
+
+  test "a tie to a local follower counts from the moment that a search has found that" do
+    {[a, b], room, stop} = hold_stop()
+    [clock, fan] = [child(a, :clock), child(a, :fan)]
+    for server <- [:holt_late_ties, :holt_followers], do: :ok = Test.call(a, :sys, :suspend, [server])
+    follow(clock, :monitor, room)
+    Lab.await(fn -> reached?(clock) end)
+    :ok = Test.call(b, :sys, :suspend, [:holt_followers])
+    follow(fan, :monitor, clock)
+    :ok = Test.call(a, :sys, :resume, [:holt_late_ties])
+    go(room)
+    Lab.await(fn -> not alive?(fan) end)
+    for node <- [a, b], do: :ok = Test.call(node, :sys, :resume, [:holt_followers])
+    :ok = Task.await(stop, :infinity)
+    await_only([a, b], [:room, :clock, :fan], [room, clock, fan], 2)
+  end
+
   test "a supervisor's stop has no local call reported" do
     {[_a, b], room, stop} = hold_stop()
     server = outsider(b)
