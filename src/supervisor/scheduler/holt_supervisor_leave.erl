@@ -46,6 +46,7 @@ await_boots(Name) ->
 %% @doc Returns false if the children are to stay.
 -spec prepare_to_leave(Name :: atom()) -> boolean().
 prepare_to_leave(Name) ->
+    ok = holt_mailbox:note_waiting([Pid || {_, _, Pid} <- holt_keepers:all(Name), is_pid(Pid)]),
     case is_default(Name) of
         true ->
             Moves = application:get_env(holt, drain_on_sigterm, true),

@@ -110,7 +110,10 @@ defmodule Holt.FollowersTest do
   test "a tie to a local follower counts from the moment that a search has found that" do
     {[a, b], room, stop} = hold_stop()
     [clock, fan] = [child(a, :clock), child(a, :fan)]
-    for server <- [:holt_late_ties, :holt_followers], do: :ok = Test.call(a, :sys, :suspend, [server])
+
+    for server <- [:holt_late_ties, :holt_followers],
+        do: :ok = Test.call(a, :sys, :suspend, [server])
+
     follow(clock, :monitor, room)
     Lab.await(fn -> reached?(clock) end)
     :ok = Test.call(b, :sys, :suspend, [:holt_followers])

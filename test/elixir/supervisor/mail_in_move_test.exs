@@ -48,6 +48,24 @@ defmodule Holt.MailInMoveTest do
     assert result == :unread
   end
 
+  test "a node's stop waits only once for messages that are never read", %{b: b, book: book} do
+    [deaf, other] =
+      for key <- [:deaf, :other],
+          do: start(b, %{id: key, start: {Moving, :start_loop, [book, key]}})
+
+    for pid <- [deaf, other], do: send_all(pid, [:unknown])
+    true = Test.call(b, :holt_supervisor_leave, :prepare_to_leave, [:games])
+    assert Test.call(b, :holt_mailbox, :work_off, [[deaf]]) == :unread
+
+    # A wait of its own would see the mailbox vanish.
+    waiter = Test.call(b, :erlang, :spawn, [Moving, :work_off, [book, other]])
+    sleeps = {:current_function, {:timer, :sleep, 1}}
+    Lab.await(fn -> Test.call(b, Process, :info, [waiter, :current_function]) in [nil, sleeps] end)
+    Test.call(b, Process, :exit, [other, :kill])
+    Lab.await(fn -> List.keymember?(Lab.notes(book), :worked_off, 0) end)
+    assert {:worked_off, :unread} in Lab.notes(book)
+  end
+
   test "the successor gets postponed casts once, and ahead of later ones", context do
     %{a: a, b: b, book: book} = context
     via = {:via, Holt.Registry, {Lab.Names, :plain}}

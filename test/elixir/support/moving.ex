@@ -19,6 +19,8 @@ defmodule Lab.Moving do
     Process.sleep(:infinity)
   end
 
+  def work_off(book, pid), do: send(book, {:worked_off, :holt_mailbox.work_off([pid])})
+
   @doc "Starts a receive loop that takes 50 ms for a job, and reads nothing else."
   def start_loop(book, key) do
     Task.start_link(fn -> Process.put(Lab, key) || loop(book, key) end)
