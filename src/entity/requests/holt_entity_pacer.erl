@@ -4,9 +4,12 @@
 %% ({@link holt_cast_window}).
 %%
 %% Casts to passive entities share the slots for activations, and the stores of all nodes.  Those to
-%% an active one share only the store of its node.  A pacer waits while none of its nodes can use
-%% the store.  An active entity needs none for a cast that changes nothing, so each sender has a
-%% route of its own to those.
+%% an active one share only the store of its node.  While none of its nodes can use the store, the
+%% pacer to passive entities waits, since none of them could be activated.
+%%
+%% An active entity needs no store for a cast that changes nothing.  So each sender has a route of
+%% its own to those, and in an outage its pacer only pauses.  That gives the entities which now wait
+%% for the store the time to hibernate.
 -module(holt_entity_pacer).
 
 -export([route/3, follow/1]).
@@ -41,10 +44,14 @@ follow({Type, _} = Route) ->
     case lists:usort(maps:values(Marks)) of
         [outage] ->
             ok = timer:sleep(?OUTAGE_MS),
-            follow(Route);
+            follow_in_outage(Route);
         _UsableOrUnknown ->
             await_jobs(Marks, Marks, Type)
     end.
+
+-spec follow_in_outage(route()) -> ok.
+follow_in_outage({_Type, passive} = Route) -> follow(Route);
+follow_in_outage(_Active) -> ok.
 
 -spec await_activations(route()) -> ok.
 await_activations({Type, passive}) ->

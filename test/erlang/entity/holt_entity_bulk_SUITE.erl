@@ -24,7 +24,12 @@ all() ->
         hung_entities_delay_no_later_cast,
         queues_without_a_courier_are_passed_on,
         entity_gives_back_its_heap_soon_after_one_request
-    ] ++ holt_ct:extended([loop_waits_for_the_end_of_an_outage, stop_delivers_a_loop]).
+    ] ++
+        holt_ct:extended([
+            loop_waits_for_the_end_of_an_outage,
+            loop_reaches_active_entities_in_an_outage,
+            stop_delivers_a_loop
+        ]).
 
 init_per_suite(Config) -> [{db, holt_ct_postgres:start()} | Config].
 end_per_suite(Config) -> holt_ct_postgres:stop(holt_ct_writer:db(Config)).
@@ -101,17 +106,20 @@ entity_gives_back_its_heap_soon_after_one_request(_Config) ->
 loop_waits_for_the_end_of_an_outage(_Config) ->
     start(#{}),
     1 = call(active, {add, n}),
-    ok = holt_ct_postgres:fault({through, fun(_Sql, _, _Run) -> {error, closed} end}),
-    cast(first, {add, n}),
-    holt_ct:wait_until(fun() -> holt_store_status:is_in_outage(holt_ct_writer:store()) end, 60000),
+    begin_outage(),
     cast_to_all({add, n}),
-    Me = self(),
-    cast(active, fun(State) ->
-        Me ! {handled, active},
-        {noreply, State}
-    end),
-    active = received(handled),
+    await_cast_without_change(active),
     ?assertMatch(Count when Count =< ?COURIERS_MAX, length(couriers())),
+    ok = holt_ct_postgres:fault(none),
+    await_all_applied().
+
+%% More entities than the window has slots wait for the store, and the sender still reaches another.
+loop_reaches_active_entities_in_an_outage(_Config) ->
+    start(#{}),
+    [#{} = call(Id, get) || Id <- [active | lists:seq(1, ?COUNT)]],
+    begin_outage(),
+    cast_to_all({add, n}),
+    await_cast_without_change(active),
     ok = holt_ct_postgres:fault(none),
     await_all_applied().
 
@@ -122,6 +130,19 @@ stop_delivers_a_loop(_Config) ->
     ?assertEqual([], holt_outbox:longest(holt_target_entity, 1)),
     start(#{}),
     await_all_applied().
+
+begin_outage() ->
+    ok = holt_ct_postgres:fault({through, fun(_Sql, _, _Run) -> {error, closed} end}),
+    cast(first, {add, n}),
+    holt_ct:wait_until(fun() -> holt_store_status:is_in_outage(holt_ct_writer:store()) end, 60000).
+
+await_cast_without_change(Id) ->
+    Me = self(),
+    cast(Id, fun(State) ->
+        Me ! {handled, Id},
+        {noreply, State}
+    end),
+    Id = received(handled).
 
 cast_to_all(Message) ->
     lists:foreach(fun(Id) -> cast(Id, Message) end, lists:seq(1, ?COUNT)).
