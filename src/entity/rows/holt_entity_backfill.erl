@@ -56,11 +56,12 @@ or_empty(none) -> #{};
 or_empty(Mark) -> Mark.
 
 %% A connected node may save before it is seen as a member, so all are asked.  Silence counts only
-%% for a member, or for a lost one that has used the table lately.
+%% for a member, or for a lost one that has used the table lately.  A node that cannot be asked, as
+%% from a release task, is no obstacle if the roster shows that it has this node's fields.
 -spec obstacles([name(), ...], config()) -> [obstacle()].
 obstacles(Added, #{supervisor := Sup, host := Host} = Config) ->
     ok = holt_orders:await_ready(Sup),
-    {Signers, Unknown} = holt_entity_signers:find(Config),
+    {Signers, Unknown} = holt_entity_signers:find_with_other_fields(Config),
     Members = Signers ++ holt_entity_remote:hosts(Sup),
     Nodes = lists:usort(Members ++ nodes()) -- [node()],
     OfMembers = [

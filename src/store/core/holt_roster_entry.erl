@@ -7,6 +7,7 @@
 %%   1  Size:16  "$holt_hosts/" Kind  Actor:64  IsSettled:64              hosts
 %%   1  Size:16  Kind                 Actor:64  Ring:64  Names            takes
 %%   1  Size:16  "$holt_tasks/" Kind  Actor:64  0:64                      runs
+%%   1  Size:16  "$holt_index/" Kind  Actor:64  Digest:64                 uses
 %%   1  Size:16  "$holt_left"         Actor:64  0:64                      left
 %% '''
 %%
@@ -23,9 +24,9 @@
 -module(holt_roster_entry).
 
 -export([view/3, sparing_peers/1, ring/1, may_take/2, takes/2, anonymous/1, encode/1, decode/1]).
--export([valid_ms/0, kept_ms/0]).
+-export([digest/1, valid_ms/0, kept_ms/0]).
 
--export_type([entry/0, view/0, standing/0, seen/0]).
+-export_type([entry/0, view/0, standing/0, seen/0, digest/0]).
 
 -define(FORMAT, 1).
 -define(NO_RING, 0).
@@ -33,6 +34,7 @@
 -define(ALL_NAMES, 16#ffffffffffffffff).
 -define(HOSTS, "$holt_hosts/").
 -define(TASKS, "$holt_tasks/").
+-define(INDEX, "$holt_index/").
 -define(LEFT, "$holt_left").
 
 -define(VALID_MS, 10000).
@@ -44,16 +46,19 @@
 -type view() :: binary().
 %% The view of a copy, and the change of the registry that has given it its name.
 -type standing() :: {view(), holt_nif:seq()}.
+%% Identifies a type's list of indexed fields.  It is 0 for no list, and on release 0.11.0.
+-type digest() :: non_neg_integer().
 %% `hosts': its cluster has active entities.
 %% `takes': it takes rows in this view.  The actor 0 is a writer that is no member.
 %% `runs': it runs tasks.  This actor is that of the type's supervisor, which a task's row names.
-%% `uses': an OS process of this machine has started the type.  A look shows only the others.
+%% `uses': it has started the type with these indexed fields.  On one machine this entry is of an OS
+%% process, and a look shows only the others, by their node names.
 %% `left': it has stopped gracefully.
 -type entry() ::
     {hosts, kind(), actor(), plain | settled}
     | {takes, kind() | any, actor() | 0, view()}
     | {runs, kind(), actor(), none}
-    | {uses, kind(), Node :: binary() | own, none}
+    | {uses, kind(), actor() | 0 | (Node :: binary()), digest()}
     | {left, kind() | any, actor(), none}.
 %% The entries in a table, each with its end on this node's clock.
 -type seen() :: [{entry(), UntilMs :: integer()}].
@@ -104,12 +109,20 @@ takes(Kind, <<Actor:64, _/binary>> = View) ->
 anonymous(Kind) ->
     takes(Kind, ?ANY_VIEW).
 
-%% @doc `uses' has no bytes, since only SQLite has it.
+%% @doc Takes sorted fields.  The result fits a signed integer of SQLite.
+-spec digest([holt_entity_index:name()]) -> digest().
+digest([]) ->
+    0;
+digest(Fields) ->
+    <<Hash:63, _/bitstring>> = erlang:md5([[byte_size(Name), Name] || Name <- Fields]),
+    Hash bor 1.
+
 -spec encode(entry()) -> binary().
 encode({hosts, Kind, Actor, plain}) -> encode(<<?HOSTS, Kind/binary>>, <<Actor:64, 0:64>>);
 encode({hosts, Kind, Actor, settled}) -> encode(<<?HOSTS, Kind/binary>>, <<Actor:64, 1:64>>);
 encode({takes, Kind, _Actor, View}) -> encode(Kind, View);
 encode({runs, Kind, Actor, none}) -> encode(<<?TASKS, Kind/binary>>, <<Actor:64, 0:64>>);
+encode({uses, Kind, Actor, Digest}) -> encode(<<?INDEX, Kind/binary>>, <<Actor:64, Digest:64>>);
 encode({left, _Kind, Actor, none}) -> encode(<<?LEFT>>, <<Actor:64, 0:64>>).
 
 -spec encode(Label :: binary(), Content :: binary()) -> binary().
@@ -123,6 +136,7 @@ decode(<<?FORMAT, Size:16, Label:Size/binary, Actor:64, Detail:64, More/binary>>
         <<?HOSTS, Kind/binary>> when Detail =:= 1 -> {hosts, Kind, Actor, settled};
         <<?HOSTS, Kind/binary>> -> {hosts, Kind, Actor, plain};
         <<?TASKS, Kind/binary>> -> {runs, Kind, Actor, none};
+        <<?INDEX, Kind/binary>> -> {uses, Kind, Actor, Detail};
         <<?LEFT>> -> {left, any, Actor, none};
         Kind -> {takes, Kind, Actor, <<Actor:64, Detail:64, More/binary>>}
     end;

@@ -80,12 +80,12 @@ handle_cast({subscribe, Pid, #{store := Store} = Host}, #data{roster = none} = D
     Roster = holt_roster:new(holt_entity_store:has(one_machine, Store), holt_deadline:now_ms()),
     handle_cast({subscribe, Pid, Host}, Data#data{roster = Roster});
 handle_cast({subscribe, Pid, #{store := Store} = Host}, Data) ->
-    #{kind := Kind, type := Type} = holt_entity_store:identity(Store),
+    #{kind := Kind, type := Type, fields := Fields} = holt_entity_store:identity(Store),
     _ = monitor(process, Pid, [{tag, {host, Kind}}]),
     Hosts = maps:put(Kind, {Pid, Type, Host}, Data#data.hosts),
     Stores = [Its || {_Pid, _Type, #{store := Its}} <- maps:values(Hosts)],
     Patient = holt_entity_store:most_patient(Stores),
-    Roster = holt_roster:join(Kind, map_get(wakers, Host), Data#data.roster),
+    Roster = holt_roster:join(Kind, Fields, map_get(wakers, Host), Data#data.roster),
     {noreply, settle(Data#data{hosts = Hosts, store = Patient, roster = Roster})};
 handle_cast(_Event, #data{roster = none} = Data) ->
     {noreply, Data};

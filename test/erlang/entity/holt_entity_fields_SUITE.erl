@@ -21,7 +21,11 @@ all() ->
 
 groups() ->
     Cases =
-        [reindex_counts_only_for_the_fields_of_all_members, marks_1_are_read] ++
+        [
+            reindex_counts_only_for_the_fields_of_all_members,
+            reindex_counts_beside_another_cluster_with_the_same_fields,
+            marks_1_are_read
+        ] ++
             holt_ct:extended([
                 empty_type_gains_no_field_that_a_member_lacks,
                 reindex_beside_another_cluster_says_so,
@@ -83,6 +87,15 @@ empty_type_gains_no_field_that_a_member_lacks(Config) ->
     New = add(Cluster, {current, ?BOTH}, Config),
     dispute(Old, 1, 10),
     ?assertEqual({10, needs_reindex}, counts(New)).
+
+%% As in a release task that runs after the deploy.
+reindex_counts_beside_another_cluster_with_the_same_fields(Config) ->
+    run({current, [status]}, fun(Node) -> dispute(Node, 1, 10) end, Config),
+    #{nodes := [Server]} = start({current, ?BOTH}, Config),
+    dispute(Server, 11, 20),
+    ?assertEqual({20, needs_reindex}, counts(Server)),
+    ?assertEqual(ok, run({current, ?BOTH}, fun reindex/1, Config)),
+    ?assertEqual({20, 20}, counts(Server)).
 
 %% As in a release task that runs before the deploy.
 reindex_beside_another_cluster_says_so(Config) ->

@@ -153,6 +153,14 @@ member_outlasts_a_killed_peer_that_had_all_entities_test() ->
     {Statement, _Roster} = holt_roster:upkeep(7000, ask(1, false), Looked),
     ?assertEqual({write, [{hosts, ?KIND, 1, settled}]}, Statement).
 
+only_users_with_the_same_list_are_left_out_test() ->
+    [Same, Other] = [holt_roster_entry:digest(Fields) || Fields <- [[<<"ab">>], [<<"a">>, <<"b">>]]],
+    Takes = [holt_roster_entry:takes(?KIND, holt_roster_entry:view(Id, 3, [])) || Id <- [1, 2, 3]],
+    Lists = [{1, Same}, {2, Other}, {<<"nonode@nohost">>, Same}, {<<"nonode@nohost">>, 0}],
+    Uses = [{uses, ?KIND, User, Digest} || {User, Digest} <- Lists],
+    Seen = holt_roster:without_list(?KIND, [<<"ab">>], [{Entry, 60000} || Entry <- Takes ++ Uses]),
+    ?assertEqual([2, 3, <<"nonode@nohost">>], holt_roster:users(?KIND, Seen, 0)).
+
 entries_keep_their_bytes_test() ->
     View = holt_roster_entry:view(7, 3, [{8, 9}]),
     Formats = [
@@ -160,6 +168,7 @@ entries_keep_their_bytes_test() ->
         {{hosts, <<"k">>, 7, settled}, <<1, 13:16, "$holt_hosts/k", 7:64, 1:64>>},
         {{takes, <<"k">>, 7, View}, <<1, 1:16, "k", 7:64, 3:64, 8:64, 9:64>>},
         {{runs, <<"k">>, 7, none}, <<1, 13:16, "$holt_tasks/k", 7:64, 0:64>>},
+        {{uses, <<"k">>, 7, 5}, <<1, 13:16, "$holt_index/k", 7:64, 5:64>>},
         {{left, any, 7, none}, <<1, 10:16, "$holt_left", 7:64, 0:64>>}
     ],
     Both = [{holt_roster_entry:decode(B), holt_roster_entry:encode(E)} || {E, B} <- Formats],
@@ -168,7 +177,7 @@ entries_keep_their_bytes_test() ->
 
 new(Id) ->
     Empty = holt_roster:new(false, 0),
-    Joined = holt_roster:join(?KIND, holt_roster_wakers:new(1000, unwanted), Empty),
+    Joined = holt_roster:join(?KIND, [], holt_roster_wakers:new(1000, unwanted), Empty),
     holt_roster:set_actor(?KIND, Id, ask(Id, false), Joined).
 
 ask(Id, HasEntities) ->

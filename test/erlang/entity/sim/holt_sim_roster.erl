@@ -18,7 +18,7 @@
 
 new(Node) ->
     Empty = holt_roster:new(false, 0),
-    Joined = holt_roster:join(?KIND, holt_roster_wakers:new(1000, unwanted), Empty),
+    Joined = holt_roster:join(?KIND, [], holt_roster_wakers:new(1000, unwanted), Empty),
     holt_roster:set_views(?KIND, idle, 0, holt_roster:set_actor(?KIND, Node, fun ask/2, Joined)).
 
 ask(runner, ?KIND) -> {ok, 1}.
