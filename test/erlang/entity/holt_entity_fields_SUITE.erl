@@ -24,7 +24,8 @@ groups() ->
         [
             reindex_counts_only_for_the_fields_of_all_members,
             reindex_counts_beside_another_cluster_with_the_same_fields,
-            marks_1_are_read
+            marks_1_are_read,
+            roster_1_is_read
         ] ++
             holt_ct:extended([
                 empty_type_gains_no_field_that_a_member_lacks,
@@ -69,18 +70,24 @@ reindex_counts_only_for_the_fields_of_all_members(Config) ->
 %% Never regenerate these files.  They have three disputed invoices.  `status' is the first list,
 %% `disputed' has had a `reindex', and that of `paid' has not counted.
 marks_1_are_read(Config) ->
-    File = filename:join(proplists:get_value(data_dir, Config), "field_marks_1"),
-    case proplists:get_value(store, Config) of
-        {holt_store_sqlite, #{path := Path}} ->
-            {ok, _} = file:copy(File ++ ".db", Path);
-        _Postgres ->
-            {ok, Dump} = file:read_file(File ++ ".sql"),
-            Statements = ["DROP TABLE holt_store" | binary:split(Dump, <<";\n">>, [global, trim])],
-            [holt_store_check_SUITE:sql(Config, Sql) || Sql <- Statements]
-    end,
+    restore("field_marks_1", Config),
     #{nodes := [Node]} = start({current, [paid | ?BOTH]}, Config),
     ?assertEqual({3, 3}, counts(Node)),
     ?assertEqual(needs_reindex, call(Node, ?MODULE, count, [paid])).
+
+%% Never regenerate these files.  A node with only `status' has left.  Then two unconnected nodes
+%% with both fields have become settled beside each other.  Each of the three has stored an invoice.
+roster_1_is_read(Config) ->
+    restore("roster_1", Config),
+    prolong_entries(Config),
+    #{nodes := [Node]} = start({current, ?BOTH}, Config),
+    #{store := Store} = call(Node, holt_entity_config, find, [?MODULE]),
+    {ok, Seen} = call(Node, holt_entity_store, use, [Store, read_roster, []]),
+    {Own, _Seq} = call(Node, holt_nif, version, [?MODULE]),
+    ?assertMatch([_, _], [Actor || {{hosts, _, Actor, settled}, _Until} <- Seen, Actor =/= Own]),
+    ?assertEqual({error, {unconnected_nodes, 2}}, call(Node, holt_entity, migrate_all, [?MODULE])),
+    ?assertEqual({3, needs_reindex}, counts(Node)),
+    ?assertEqual({ok, {3, 3}}, {reindex(Node), counts(Node)}).
 
 empty_type_gains_no_field_that_a_member_lacks(Config) ->
     #{nodes := [Old]} = Cluster = start({current, [status]}, Config),
@@ -186,6 +193,29 @@ previous_release_reads_a_tagged_mark(Config) ->
     end).
 
 %%--------------------------------------------------------------------
+
+restore(Name, Config) ->
+    File = filename:join(proplists:get_value(data_dir, Config), Name),
+    case proplists:get_value(store, Config) of
+        {holt_store_sqlite, #{path := Path}} ->
+            {ok, _} = file:copy(File ++ ".db", Path);
+        _Postgres ->
+            {ok, Dump} = file:read_file(File ++ ".sql"),
+            Statements = ["DROP TABLE holt_store" | binary:split(Dump, <<";\n">>, [global, trim])],
+            [holt_store_check_SUITE:sql(Config, Sql) || Sql <- Statements]
+    end.
+
+%% Has the entries of the roster last for another hour.
+prolong_entries(Config) ->
+    case proplists:get_value(store, Config) of
+        {holt_store_sqlite, #{path := Path}} ->
+            Until = integer_to_list(os:system_time(millisecond) + 3600000),
+            Sql = ["UPDATE holt_leases SET until = ", Until, " WHERE until > 0"],
+            holt_ct_sqlite:sql(Path, Sql);
+        _Postgres ->
+            Sql = "UPDATE holt_store SET lease_until = now() + interval '1 hour'",
+            holt_store_check_SUITE:sql(Config, [Sql, " WHERE kind = '$holt_nodes'"])
+    end.
 
 with_previous(Case) ->
     case holt_ct_release:missing(holt_ct_release:previous()) of
