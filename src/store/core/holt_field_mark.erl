@@ -24,7 +24,7 @@
 %% '''
 -module(holt_field_mark).
 
--export([key/1, encode/1, decode/1, at_start/3, keep_for/2, copied/2]).
+-export([key/1, encode/1, decode/1, at_start/3, keep_for/2, keep_for_all/2, copied/2]).
 -export([complete/1, is_assumed/1, verified/2, begin_reindex/3, pending/1, end_reindex/2]).
 
 -export_type([mark/0, list_of_node/0, tickets/0]).
@@ -88,6 +88,10 @@ at_start(Mark, Fields, #{has_rows := false}) ->
 -spec keep_for(list_of_node(), mark()) -> mark().
 keep_for(first, Mark) -> maps:with(first(Mark), Mark);
 keep_for(Fields, Mark) -> maps:with(Fields, Mark).
+
+-spec keep_for_all([list_of_node()], mark()) -> mark().
+keep_for_all(Lists, Mark) ->
+    lists:foldl(fun keep_for/2, Mark, Lists).
 
 -spec first(mark()) -> [name()].
 first(Mark) ->

@@ -18,6 +18,9 @@ all() ->
     OnPostgres = [
         checked_field_costs_no_statement,
         first_queries_share_one_scan,
+        read_only_table_answers_after_one_scan,
+        read_only_table_refuses_rows_without_fields,
+        cause_of_a_refusal_is_logged,
         load_may_query_its_type,
         index_is_a_list_of_names,
         unlisted_field_raises_in_every_store,
@@ -205,6 +208,62 @@ first_queries_share_one_scan(Config) ->
     Calls = [holt_ct_writer:spawn_call(fun() -> found(#{price => 1}) end) || _ <- lists:seq(1, 20)],
     ?assertEqual([[a]], lists:usort(holt_ct_writer:results(Calls))),
     ?assertEqual(1, counters:get(Scans, 1)).
+
+%% First the table has the marks of the start, and then none, as before the upgrade of its writers.
+read_only_table_answers_after_one_scan(Config) ->
+    start(#{}),
+    put_all([{a, #{price => 1}}]),
+    remove_marks(Config),
+    start(#{}),
+    1 = holt_entity:count(?LOT),
+    Scans = counters:new(1, []),
+    Count = fun(Sql, _Parameters, Run) ->
+        [counters:add(Scans, 1, 1) || nomatch =/= string:find(Sql, "fields IS NULL")],
+        Run()
+    end,
+    ok = holt_ct_postgres:fault({through, Count}),
+    ok = holt_ct_postgres:read_only(true),
+    Twice = fun() -> {found(#{price => 1}), found(#{price => 1}), counters:get(Scans, 1)} end,
+    ?assertEqual({[a], [a], 1}, Twice()),
+    holt_ct_lots:sql(Config, "DELETE FROM holt_store WHERE kind = '$holt_types'"),
+    ?assertEqual({[a], [a], 2}, Twice()),
+
+    ok = holt_ct_postgres:read_only(false),
+    start_elsewhere([<<"status">>]),
+    ?assertRefused(price).
+
+read_only_table_refuses_rows_without_fields(Config) ->
+    start(#{index => false}),
+    put_all([{a, #{price => 1}}]),
+    remove_marks(Config),
+    start(#{}),
+    1 = holt_entity:count(?LOT),
+    ok = holt_ct_postgres:read_only(true),
+    ?assertRefused(price),
+    ok = holt_ct_postgres:read_only(false),
+    ok = holt_entity:reindex(?LOT),
+    ?assertEqual([a], found(#{price => 1})).
+
+cause_of_a_refusal_is_logged(Config) ->
+    Log = filename:join(proplists:get_value(priv_dir, Config), "refusals.log"),
+    ok = file:write_file(Log, ""),
+    #{level := Level} = logger:get_primary_config(),
+    ok = logger:set_primary_config(level, warning),
+    ok = logger:add_handler(?MODULE, holt_ct_log, #{config => {file, Log}}),
+    try
+        start(#{index => [price]}),
+        ok = call(a, {put, #{price => 1}}),
+        start(#{index => false}),
+        ok = call(b, {put, #{price => 1}}),
+        remove_marks(Config),
+        start(#{index => [price]}),
+        ?assertRefused(price),
+        Causes = ["without the indexed fields price", "stored without an index"],
+        ?assertMatch([[_], [_]], [holt_ct_log:lines_in(Log, Cause) || Cause <- Causes])
+    after
+        ok = logger:remove_handler(?MODULE),
+        ok = logger:set_primary_config(level, Level)
+    end.
 
 load_may_query_its_type(_Config) ->
     start(#{index => false}),
