@@ -107,7 +107,7 @@ handle_info({upkeep, _Monitor, process, _Pid, {done, look}}, Data) ->
     {noreply, settle(Data#data{upkeep = none})};
 handle_info({upkeep, _Monitor, process, _Pid, _Failure}, #data{roster = Roster} = Data) ->
     Paused = Data#data{upkeep = none, paused_until = holt_deadline:new(?RETRY_MS)},
-    {noreply, settle(Paused#data{roster = holt_roster:failed(Roster)})};
+    {noreply, settle(Paused#data{roster = holt_roster:failed(holt_deadline:now_ms(), Roster)})};
 handle_info({claims, _Monitor, process, _Pid, Reason}, #data{claims = Claims} = Before) ->
     {Began, Kinds, Claimers} = Claims,
     Events =

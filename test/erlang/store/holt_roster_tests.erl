@@ -125,6 +125,13 @@ idle_member_that_is_alone_is_ready_and_writes_nothing_test() ->
     ?assertEqual(ready, readiness(Looked)),
     ?assertMatch({none, _}, holt_roster:upkeep(60000, ask(1, false), Looked)).
 
+%% Its entry would make a seed script wait, which has already begun.
+idle_member_that_was_ready_alone_does_not_stay_beside_a_script_test() ->
+    Ready = holt_roster:looked([], 0, 1, ask(1, false), holt_roster:prepare(?KIND, 0, new(1))),
+    Seen = [{{hosts, ?KIND, 2, plain}, 11000}],
+    Looked = holt_roster:looked(Seen, 1000, 1001, ask(1, false), Ready),
+    ?assertMatch({none, _}, holt_roster:upkeep(1001, ask(1, false), Looked)).
+
 %% The probes may be further apart than an entry is valid.  Two idle nodes must not keep each other
 %% on the roster for good.
 idle_member_stays_beside_a_stranger_for_a_while_test() ->
