@@ -258,7 +258,7 @@ cause_of_a_refusal_is_logged(Config) ->
         remove_marks(Config),
         start(#{index => [price]}),
         ?assertRefused(price),
-        Causes = ["without the indexed fields price", "stored without an index"],
+        Causes = ["without the indexed fields price", "states that were stored without"],
         ?assertMatch([[_], [_]], [holt_ct_log:lines_in(Log, Cause) || Cause <- Causes])
     after
         ok = logger:remove_handler(?MODULE),

@@ -161,7 +161,8 @@ member_outlasts_a_killed_peer_that_had_all_entities_test() ->
     ?assertEqual({write, [{hosts, ?KIND, 1, settled}]}, Statement).
 
 only_users_with_the_same_list_are_left_out_test() ->
-    [Same, Other] = [holt_roster_entry:digest(Fields) || Fields <- [[<<"ab">>], [<<"a">>, <<"b">>]]],
+    Same = holt_roster_entry:digest([<<"ab">>]),
+    Other = holt_roster_entry:digest([<<"a">>, <<"b">>]),
     Takes = [holt_roster_entry:takes(?KIND, holt_roster_entry:view(Id, 3, [])) || Id <- [1, 2, 3]],
     Lists = [{1, Same}, {2, Other}, {<<"nonode@nohost">>, Same}, {<<"nonode@nohost">>, 0}],
     Uses = [{uses, ?KIND, User, Digest} || {User, Digest} <- Lists],
