@@ -706,8 +706,10 @@ three_nodes_peer_sends_garbage(Config) ->
         true = Refused > 100,
         ok
     end),
-    %% It still works, in both directions.
+    %% It still works, in both directions.  A mutant may be a valid hello.  One can make A ask for a
+    %% repair, and the next can make it forget that.  B then streams again after 16 intervals.
     _ = [register_many(Node, Reg, 300) || Node <- Nodes],
+    holt_ct:wait_until(fun() -> holt_ct:call(A, holt_registry, count, [Reg]) =:= 900 end, 60000),
     await_count(Nodes, Reg, 900),
     await_agreement(Nodes, Reg).
 
