@@ -14,7 +14,8 @@
 %% A map's reads may wait for its first copy for so long.
 -define(NEW_MAP_MS, 5000).
 
--type work() :: whereis | lookup | get | miss | put | count | {publish, here | there} | via_call.
+-type work() ::
+    whereis | lookup | register | get | miss | put | count | {publish, here | there} | via_call.
 
 -spec section(bench_nodes:setup(), Rounds :: pos_integer()) -> ok.
 section(Setup, Rounds) ->
@@ -29,6 +30,7 @@ section(Setup, Rounds) ->
     Goals = #{previous => 1.15},
     Row("whereis_name", whereis, Goals),
     Row("lookup", lookup, Goals),
+    Row("register and unregister", register, Goals),
     Row("a map's get", get, Goals),
     Row("... of a missing key", miss, Goals),
     Row("a map's put", put, Goals),
@@ -85,12 +87,18 @@ time(Work) ->
 -spec operation(work()) -> fun((Key :: term()) -> term()).
 operation(whereis) -> fun(Key) -> true = is_pid(holt_registry:whereis_name({bench, Key})) end;
 operation(lookup) -> fun(Key) -> [_] = holt_registry:lookup(bench, Key) end;
+operation(register) -> fun register_briefly/1;
 operation(get) -> fun(Key) -> {ok, _} = holt_crdt:get(hot_map, Key) end;
 operation(miss) -> fun(Key) -> error = holt_crdt:get(hot_map, [Key]) end;
 operation(put) -> fun(Key) -> ok = holt_crdt:put(hot_map, Key, {v, 2}) end;
 operation(count) -> fun(_) -> ?KEYS = holt_crdt:count(hot_map) end;
 operation({publish, Group}) -> fun(_) -> {ok, 1} = holt_group:publish(hot_groups, Group, hi) end;
 operation(via_call) -> fun(_) -> gen_server:call({via, holt_registry, {bench, {user, 1}}}, hi) end.
+
+-spec register_briefly(Key :: term()) -> ok.
+register_briefly(Key) ->
+    {ok, _} = holt_registry:register(bench, [Key], {v, 1}),
+    ok = holt_registry:unregister(bench, [Key]).
 
 -spec keys() -> [term()].
 keys() ->
