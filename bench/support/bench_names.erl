@@ -37,7 +37,7 @@ await(What, Expected) ->
     await(What, Expected, now_ns() + ?DEADLINE_MS * 1000000).
 
 await(What, Expected, Deadline) ->
-    case look(What) of
+    case look(What, Expected) of
         Expected ->
             ok;
         Other ->
@@ -46,6 +46,18 @@ await(What, Expected, Deadline) ->
             after 1 -> await(What, Expected, Deadline)
             end
     end.
+
+%% From OTP 29 on, pg keeps the row of a group whose last member was on another node.  Counting the
+%% others takes a scan, so it is done only if there are too many rows.
+look(pg, Expected) ->
+    case bench_peers:count(pg) of
+        Rows when Rows > Expected ->
+            ets:select_count(bench_pg, [{{'_', ['_' | '_'], '_'}, [], [true]}]);
+        Rows ->
+            Rows
+    end;
+look(What, _Expected) ->
+    look(What).
 
 look(Fun) when is_function(Fun) ->
     Fun();
