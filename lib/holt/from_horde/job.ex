@@ -31,9 +31,12 @@ defmodule Holt.FromHorde.Job do
     moving = %{View.with_names(entry, Instance.registries()) | phase: :moving, sole?: kind != :twin}
     job = self()
 
-    # A request can wait long for its turn, and outlive this job.
+    # A request can wait long for its turn, and outlive this job or the child. The entry of a child
+    # that has ended must not come back: it would be an orphan if Horde crashed before its answer.
     announce = fn pid ->
-      if Process.alive?(job) and Board.in_charge(instance) != entry.side do
+      recorded? = Record.get(instance, key) != nil
+
+      if recorded? and Process.alive?(job) and Board.in_charge(instance) != entry.side do
         Record.put(instance, key, %{moving | pid: pid})
         if kind != :copy, do: Side.note_move(instance, key, pid)
         true

@@ -98,7 +98,7 @@ defmodule Holt.HordeSwitchTest do
   end
 
   test "the record brings back no child that has ended" do
-    keys = for(n <- 1..30, do: {:own, n}) ++ for(n <- 1..4, do: {:temporary, n})
+    keys = for(n <- 1..20, do: {:own, n}) ++ for(n <- 1..4, do: {:temporary, n})
     %{nodes: [a]} = hotel = start(FromHorde, count: 1, keys: keys)
     books = record_logs([a])
     pids = Map.new(Lab.alive([a]))
@@ -106,6 +106,7 @@ defmodule Holt.HordeSwitchTest do
     # No child moves while the stopper is held.
     :ok = Test.call(a, :sys, :suspend, [Hotel.Rooms.FromHorde.Stopper])
     assert {:error, {:unfinished, _}} = try_switch(a, to: :holt, timeout: 0)
+    await_requests_to_stop(a, length(keys))
     terminated = [Hotel.Rooms, pids[{:own, 1}]]
     assert Test.call(a, FromHorde.DynamicSupervisor, :terminate_child, terminated) == :ok
     :ok = Test.call(a, GenServer, :stop, [pids[{:own, 2}]])
@@ -113,9 +114,9 @@ defmodule Holt.HordeSwitchTest do
     :ok = Test.call(a, GenServer, :stop, [pids[{:temporary, 1}]])
 
     instance = Test.call(a, FromHorde.Instance, :get, [Hotel.Rooms])
-    await(fn -> map_size(Test.call(a, FromHorde.Record, :all, [instance])) == 30 end)
+    await(fn -> map_size(Test.call(a, FromHorde.Record, :all, [instance])) == 20 end)
     # A child that Horde still lists at its crash counts as lost.
-    await(fn -> length(Test.call(a, FromHorde.Side, :children, [:horde, instance])) == 30 end)
+    await(fn -> length(Test.call(a, FromHorde.Side, :children, [:horde, instance])) == 20 end)
     kill_horde(a)
     :ok = Test.call(a, :sys, :resume, [Hotel.Rooms.FromHorde.Stopper])
 
@@ -421,6 +422,12 @@ defmodule Holt.HordeSwitchTest do
     await(fn -> is_pid(Test.call(node, Process, :whereis, [:stops])) end)
     Test.call(node, :erlang, :spawn, [FromHorde, :switch, [[to: to]]])
     Task.await(stops, :infinity)
+  end
+
+  defp await_requests_to_stop(node, count) do
+    stopper = Test.call(node, Process, :whereis, [Hotel.Rooms.FromHorde.Stopper])
+    queued = fn -> Test.call(node, Process, :info, [stopper, :message_queue_len]) end
+    await(fn -> queued.() == {:message_queue_len, count} end)
   end
 
   defp kill_horde(node) do

@@ -91,12 +91,13 @@ defmodule Hotel do
     Supervisor.start_link([room], strategy: :one_for_one)
   end
 
-  @doc "Returns what this node lacks of the names, the desks and the metadata."
+  @doc "Returns what this node lacks of the names, the desks and the metadata, alike in each build."
   def missing(keys, nodes) do
-    names = for {kind, _} = key <- keys, kind not in [:unnamed, :twin], do: via(Hotel.Names, key)
-    desks = for node <- nodes, do: via(Hotel.Staff, node)
+    names = for {kind, _} = key <- keys, kind not in [:unnamed, :twin], do: {Hotel.Names, key}
+    desks = for node <- nodes, do: {Hotel.Staff, node}
     motto = for {:ok, "open"} <- [module(Registry).meta(Hotel.Staff, :motto)], do: :motto
-    Enum.reject(names ++ desks, &GenServer.whereis/1) ++ ([:motto] -- motto)
+    found? = fn {registry, key} -> GenServer.whereis(via(registry, key)) end
+    Enum.reject(names ++ desks, found?) ++ ([:motto] -- motto)
   end
 
   @doc "Stops the second copy of an unnamed child, or restarts a child that has lost its name."
@@ -104,11 +105,11 @@ defmodule Hotel do
     module(DynamicSupervisor).terminate_child(Hotel.Rooms, pids[key])
   end
 
-  def mend({:missing, {:via, _, {Hotel.Names, {:wing, _} = key}}}, pids) do
+  def mend({:missing, {Hotel.Names, {:wing, _} = key}}, pids) do
     Process.exit(pids[key], :kill)
   end
 
-  def mend({:missing, {:via, _, {Hotel.Names, key}}}, pids) do
+  def mend({:missing, {Hotel.Names, key}}, pids) do
     :ok = module(DynamicSupervisor).terminate_child(Hotel.Rooms, pids[key])
     start_child(key)
   end
