@@ -10,7 +10,9 @@
 %%
 %% A process that follows may pass the exit on, so the search that finds it has its new ties
 %% reported too.  Its own node notes it before the look at it, and so misses no tie.  Another node
-%% misses those that it makes before the announcement arrives.
+%% learns of it only after that look.  So it keeps the reports about other nodes' processes that it
+%% does not know, and reads them again when an announcement names one.  It has none about a node
+%% without a stopping child or a known follower.
 %%
 %% Calls are reported only if they go to another node that has a stopping child.  Most followers
 %% outlive their callers, and a report would cost as much as a local call.
@@ -29,6 +31,8 @@
 -define(LEADERS, holt_late_ties).
 %% `{{Node, role()}}' while the ties to that node's processes are reported.
 -define(WATCHED, holt_late_ties_nodes).
+%% `{Leader, Follower, Deadline}' for the reported ties to other processes of those nodes.
+-define(UNANNOUNCED, holt_late_ties_unannounced).
 %% In holt_node_facts: whether any of those children is stopping.
 -define(IS_STOP, {?MODULE, is_stop}).
 -define(TICK_MS, 500).
@@ -46,6 +50,7 @@
 new_tables() ->
     ?LEADERS = ets:new(?LEADERS, [named_table, public]),
     ?WATCHED = ets:new(?WATCHED, [named_table, public]),
+    ?UNANNOUNCED = ets:new(?UNANNOUNCED, [named_table, public, duplicate_bag]),
     ok.
 
 %% @doc Notes that a stop has closed the gate of this process.  Each later tie to it is reported.
@@ -148,8 +153,9 @@ handle_info({trace_ts, Follower, call, {erlang, _, Arguments}, Leader, _Time}, S
     _ =
         case ets:lookup(?LEADERS, Leader) of
             [{_, stopping, _}] -> note_follower(Follower);
-            [{_, following, _}] -> length(Arguments) < 3 andalso note_tie(Follower, Leader);
-            [] -> false
+            _NotStopping when length(Arguments) =:= 3 -> false;
+            [{_, following, _}] -> note_tie(Follower, Leader);
+            [] -> node(Leader) =/= node() andalso note_unannounced(Follower, Leader)
         end,
     {noreply, State};
 handle_info({following, Node, Pids}, State) when length(Pids) > 0 ->
@@ -161,6 +167,8 @@ handle_info({following, Node, Pids}, State) when length(Pids) > 0 ->
         {false, _} -> {noreply, State}
     end;
 handle_info(tick, watching) ->
+    Expired = [{{'_', '_', '$1'}, [{'<', '$1', holt_deadline:new(0)}], [true]}],
+    _ = ets:select_delete(?UNANNOUNCED, Expired),
     Over = lists:filter(fun is_over/1, ets:tab2list(?LEADERS)),
     {noreply, {sweeping, erlang:trace_delivered(all), Over}};
 handle_info({trace_delivered, all, Ref}, {sweeping, Ref, Over}) ->
@@ -188,11 +196,19 @@ note_tie(Follower, Leader) ->
         _OfOtherOrIgnored -> ok
     end.
 
+-spec note_unannounced(Follower :: pid(), Leader :: pid()) -> true.
+note_unannounced(Follower, Leader) ->
+    ets:insert(?UNANNOUNCED, {Leader, Follower, holt_deadline:new(holt_marks:stop_ms())}).
+
 -spec note_following(node(), [pid()], state()) -> state().
 note_following(Node, Pids, State) ->
     Until = holt_deadline:new(holt_marks:stop_ms()),
     Rows = [{Pid, following, Until} || Pid <- Pids, node(Pid) =:= Node, not is_stopping(Pid)],
     true = ets:insert(?LEADERS, Rows),
+    _ = [
+        note_tie(Follower, Leader)
+     || {Leader, following, _} <- Rows, {_, Follower, _} <- ets:take(?UNANNOUNCED, Leader)
+    ],
     case ets:member(?WATCHED, {Node, following}) of
         true -> State;
         false -> widen(State)
@@ -213,6 +229,7 @@ widen(Ticking) ->
 watch() ->
     case update_nodes() of
         [] ->
+            true = ets:delete_all_objects(?UNANNOUNCED),
             idle;
         [_ | _] ->
             _ = erlang:send_after(?TICK_MS, self(), tick),
