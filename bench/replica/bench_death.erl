@@ -150,10 +150,10 @@ watch(Node, Measure) ->
     end.
 
 gone(Contender) ->
-    case bench_peers:count(Contender) of
-        0 ->
+    case bench_peers:has_lost(Contender, {user, 1}, 0) of
+        true ->
             ok;
-        _ ->
+        false ->
             bench_names:let_others_run(),
             gone(Contender)
     end.

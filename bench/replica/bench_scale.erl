@@ -7,7 +7,7 @@
 %% On the conductor
 -export([section/2]).
 %% On a node
--export([fill/1, add_registries/1, connect/1, usage/0]).
+-export([fill/1, add_registries/1, connect/1, lost/3, usage/0]).
 
 -define(INSTANCES, 20).
 -define(FEW_NODES, 4).
@@ -85,7 +85,9 @@ measure(Setup, Who, Size, Rounds) ->
         New = start(Setup, Who),
         Killed = bench_names:now_ns(),
         ok = bench_nodes:kill(Old),
-        Crash = converged(Rest, Who) - Killed,
+        Loss = [Who, bench_nodes:name(Old), length(Rest) * ?NAMES_EACH],
+        Crash = lists:max([bench_nodes:call(Node, ?MODULE, lost, Loss) || Node <- Rest]) - Killed,
+        _ = converged(Rest, Who),
         timer:sleep(500),
         Connected = bench_names:now_ns(),
         {Figures#{crash => Crash, join => converged(join(New, Rest), Who) - Connected}, New}
@@ -145,6 +147,12 @@ add_registries(Count) ->
 -spec connect([node()]) -> ok.
 connect(Nodes) ->
     lists:foreach(fun(Node) -> true = net_kernel:connect_node(Node) end, Nodes).
+
+%% @doc Returns the time at which this node has none of a lost node's names.
+-spec lost(bench_peers:contender(), node(), Others :: pos_integer()) -> integer().
+lost(Who, Node, Others) ->
+    ok = bench_names:await(fun() -> bench_peers:has_lost(Who, {Node, 1}, Others) end, true),
+    bench_names:now_ns().
 
 %% @doc Returns the clock in seconds, the bytes sent to other nodes, and user CPU nanoseconds.
 -spec usage() -> {float(), non_neg_integer(), non_neg_integer()}.

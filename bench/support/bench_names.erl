@@ -47,15 +47,10 @@ await(What, Expected, Deadline) ->
             end
     end.
 
-%% From OTP 29 on, pg keeps the row of a group whose last member was on another node.  Counting the
-%% others takes a scan, so it is done only if there are too many rows.
+%% No timed wait has too many rows; see bench_peers:has_lost/3.
 look(pg, Expected) ->
-    case bench_peers:count(pg) of
-        Rows when Rows > Expected ->
-            ets:select_count(bench_pg, [{{'_', ['_' | '_'], '_'}, [], [true]}]);
-        Rows ->
-            Rows
-    end;
+    _ = bench_peers:count(pg) > Expected andalso bench_peers:delete_empty_groups(),
+    bench_peers:count(pg);
 look(What, _Expected) ->
     look(What).
 

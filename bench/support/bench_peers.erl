@@ -12,6 +12,7 @@
 -export([beside/1, titles/1, version/1, paths/0]).
 %% On a node
 -export([start/1, started/0, telling/0, add/3, remove/3, find/2, count/1]).
+-export([has_lost/3, delete_empty_groups/0]).
 %% Of Phoenix.Tracker
 -export([init/1, handle_diff/2]).
 
@@ -259,6 +260,23 @@ count(horde) -> ?HORDE:count(bench_horde);
 count(swarm) -> ets:info(swarm_registry, size);
 count(group) -> lists:sum([ets:info(Table, size) || Table <- group_tables()]);
 count(tracker) -> ets:info(bench_tracker_shard0, size).
+
+%% @doc Returns whether the names of a lost node are gone, given one of them and the number of all
+%% other names.  pg removes them in one callback, but its count does not fall from OTP 29 on.
+-spec has_lost(contender(), Key :: term(), Others :: non_neg_integer()) -> boolean().
+has_lost(pg, Key, _Others) ->
+    find(pg, Key) =:= undefined andalso sys:statistics(bench_pg, get) =:= {ok, no_statistics};
+has_lost(Contender, _Key, Others) ->
+    count(Contender) =:= Others.
+
+%% @doc Deletes the rows that pg keeps, from OTP 29 on, of groups that another node has left empty.
+-spec delete_empty_groups() -> ok.
+delete_empty_groups() ->
+    _ = sys:replace_state(bench_pg, fun(State) ->
+        true = ets:match_delete(bench_pg, {'_', [], '_'}),
+        State
+    end),
+    ok.
 
 %% Group's own count scans its tables.
 group_tables() ->
