@@ -32,11 +32,11 @@ defmodule Holt.FromHorde.Job do
     job = self()
 
     # A request can wait long for its turn, and outlive this job or the child. The entry of a child
-    # that has ended must not come back: it would be an orphan if Horde crashed before its answer.
-    announce = fn pid ->
-      recorded? = Record.get(instance, key) != nil
+    # that has ended must not come back, or a crash of Horde would make it an orphan.
+    recorded? = fn -> Record.get(instance, key) != nil end
 
-      if recorded? and Process.alive?(job) and Board.in_charge(instance) != entry.side do
+    announce = fn pid ->
+      if recorded?.() and Process.alive?(job) and Board.in_charge(instance) != entry.side do
         Record.put(instance, key, %{moving | pid: pid})
         if kind != :copy, do: Side.note_move(instance, key, pid)
         true
@@ -45,7 +45,8 @@ defmodule Holt.FromHorde.Job do
 
     case Record.replicated?(instance) && Side.stop_child(instance, key, announce) do
       :ok when kind != :copy -> start(instance, key, moving)
-      result when result in [:ok, :unknown] -> Record.put(instance, key, Plan.orphan(moving))
+      :ok -> Record.put(instance, key, Plan.orphan(moving))
+      :unknown -> if recorded?.(), do: Record.put(instance, key, Plan.orphan(moving)), else: :ok
       {:error, _reason} -> Record.put(instance, key, entry)
       _not_requested -> :ok
     end
