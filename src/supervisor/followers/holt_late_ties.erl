@@ -11,8 +11,7 @@
 %% A process that follows may pass the exit on, so the search that finds it has its new ties
 %% reported too.  Its own node notes it before the look at it, and so misses no tie.  Another node
 %% learns of it only after that look.  So it keeps the reports about other nodes' processes that it
-%% does not know, and reads them again when an announcement names one.  It has none about a node
-%% without a stopping child or a known follower.
+%% does not know, and reads them again when an announcement names one.
 %%
 %% Calls are reported only if they go to another node that has a stopping child.  Most followers
 %% outlive their callers, and a report would cost as much as a local call.
@@ -29,9 +28,9 @@
 
 %% Those processes, on any node: `{Pid, stopping, none}' or `{Pid, following, Deadline}'.
 -define(LEADERS, holt_late_ties).
-%% `{{Node, role()}}' while the ties to that node's processes are reported.
+%% `{{Node, role()}}' for each of those rows.  Ties are reported while there is any.
 -define(WATCHED, holt_late_ties_nodes).
-%% `{Leader, Follower, Deadline}' for the reported ties to other processes of those nodes.
+%% `{Leader, Follower, Deadline}' for the reported ties to all other remote processes.
 -define(UNANNOUNCED, holt_late_ties_unannounced).
 %% In holt_node_facts: whether any of those children is stopping.
 -define(IS_STOP, {?MODULE, is_stop}).
@@ -161,10 +160,14 @@ handle_info({trace_ts, Follower, call, {erlang, _, Arguments}, Leader, _Time}, S
 handle_info({following, Node, Pids}, State) when length(Pids) > 0 ->
     %% A reported process is searched from, and so announced.  That must not go on after the stop.
     case {is_stop(), State} of
-        {true, _} -> {noreply, note_following(Node, Pids, State)};
+        {true, _} ->
+            ok = note_following(Node, Pids),
+            {noreply, State};
         %% The search may have noted a process just as the stop ended.
-        {false, idle} -> {noreply, watch()};
-        {false, _} -> {noreply, State}
+        {false, idle} ->
+            {noreply, watch()};
+        {false, _} ->
+            {noreply, State}
     end;
 handle_info(tick, watching) ->
     Expired = [{{'_', '_', '$1'}, [{'<', '$1', holt_deadline:new(0)}], [true]}],
@@ -200,8 +203,8 @@ note_tie(Follower, Leader) ->
 note_unannounced(Follower, Leader) ->
     ets:insert(?UNANNOUNCED, {Leader, Follower, holt_deadline:new(holt_marks:stop_ms())}).
 
--spec note_following(node(), [pid()], state()) -> state().
-note_following(Node, Pids, State) ->
+-spec note_following(node(), [pid()]) -> ok.
+note_following(Node, Pids) ->
     Until = holt_deadline:new(holt_marks:stop_ms()),
     Rows = [{Pid, following, Until} || Pid <- Pids, node(Pid) =:= Node, not is_stopping(Pid)],
     true = ets:insert(?LEADERS, Rows),
@@ -209,10 +212,7 @@ note_following(Node, Pids, State) ->
         note_tie(Follower, Leader)
      || {Leader, following, _} <- Rows, {_, Follower, _} <- ets:take(?UNANNOUNCED, Leader)
     ],
-    case ets:member(?WATCHED, {Node, following}) of
-        true -> State;
-        false -> widen(State)
-    end.
+    ok.
 
 -spec is_over(row()) -> boolean().
 is_over({Pid, stopping, none}) -> not holt_gate:is_leaving(Pid);
@@ -262,27 +262,27 @@ lacks_reports(Nodes) ->
     lists:any(fun(Tracer) -> Tracer =/= server end, Tracers).
 
 %% Even a trace that reports nothing slows its function.  Most calls use `monitor/3', so it is
-%% traced only for their sake.  A search may reach this node at any moment.
+%% traced only for their sake.  A search may reach a process of any node at any moment.
 -spec traces([{node(), role()}]) -> [{mfa(), match_spec()}].
 traces(Nodes) ->
-    WithCalls = [Node || {Node, stopping} <- Nodes, Node =/= node()],
-    Own = [node() || Nodes =/= []],
-    Others = lists:usort(Own ++ [Node || {Node, _Role} <- Nodes]) -- WithCalls,
+    IsPid = {is_pid, '$1'},
+    Anywhere = [[IsPid] || Nodes =/= []],
+    WithCalls = [
+        [IsPid, {'=:=', {node, '$1'}, {const, Node}}]
+     || {Node, stopping} <- Nodes, Node =/= node()
+    ],
     UnlessCall = {'andalso', {'=/=', {caller}, {const, ?CALL}}, '$1'},
+    Monitors = match([process, '$1'], Anywhere, UnlessCall),
     [
-        {{erlang, link, 1}, match(['$1'], WithCalls ++ Others, '$1')},
-        {{erlang, monitor, 2},
-            match([process, '$1'], WithCalls, '$1') ++ match([process, '$1'], Others, UnlessCall)},
+        {{erlang, link, 1}, match(['$1'], Anywhere, '$1')},
+        {{erlang, monitor, 2}, match([process, '$1'], WithCalls, '$1') ++ Monitors},
         {{erlang, monitor, 3}, match([process, '$1', '_'], WithCalls, '$1')}
     ].
 
 %% There is no report if `Message' comes to `false'.
--spec match(Arguments :: [atom()], [node()], Message :: term()) -> match_spec().
-match(Arguments, Nodes, Message) ->
-    [
-        {Arguments, [{is_pid, '$1'}, {'=:=', {node, '$1'}, {const, Node}}], [{message, Message}]}
-     || Node <- Nodes
-    ].
+-spec match(Arguments :: [atom()], Alternatives :: [[tuple()]], Message :: term()) -> match_spec().
+match(Arguments, Alternatives, Message) ->
+    [{Arguments, Guards, [{message, Message}]} || Guards <- Alternatives].
 
 -spec trace(mfa(), match_spec()) -> non_neg_integer().
 trace(Function, []) -> erlang:trace_pattern(Function, false, [meta]);

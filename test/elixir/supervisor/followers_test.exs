@@ -107,25 +107,29 @@ defmodule Holt.FollowersTest do
     Test.kill(a)
   end
 
-  test "a tie to another node's follower counts, though its announcement comes later" do
-    {[a, b], room, stop} = hold_stop()
+  test "a tie to a third node's follower counts, though its announcement comes later" do
+    [a, b, c] = cluster(3)
+    book = Lab.book(a)
+    room = child(b, :room, in_terminate: {Finding, :obey_on, [b, book]})
+    stop = Task.async(fn -> Test.shutdown(b) end)
+    held(book, room)
     :ok = Test.call(b, :sys, :suspend, [:holt_followers])
-    [relay, bystander] = [outsider(b), outsider(b)]
     Lab.await(fn -> Test.call(a, :ets, :member, [:holt_late_ties_nodes, {b, :stopping}]) end)
+    [relay, bystander] = [outsider(c), outsider(c)]
     [fan, job] = [child(a, :fan), child(a, :job)]
     for {pid, of} <- [{fan, relay}, {job, bystander}], do: follow(pid, :monitor, of)
     :ok = Test.call(a, :holt_late_ties, :await_reports, [])
     refute reached?(fan)
 
     # This is what a search does whose look at the relay came just before the fan's monitor.
+    :ok = Test.call(c, :sys, :suspend, [:holt_followers])
     follow(relay, :monitor, room)
-    :ok = Test.call(b, :holt_late_ties, :announce_followers, [[relay]])
+    :ok = Test.call(c, :holt_late_ties, :announce_followers, [[relay]])
     finish(job)
     go(room)
-    Lab.await(fn -> not alive?(fan) end)
-    :ok = Test.call(b, :sys, :resume, [:holt_followers])
     :ok = Task.await(stop, :infinity)
-    await_only([a, b], [:room, :fan], [room, fan], 1)
+    await_only([a, c], [:room, :fan], [room, fan])
+    Enum.each([a, c], &Test.kill/1)
   end
 
   test "a tie to a local follower counts from the moment that a search has found that" do
