@@ -571,8 +571,8 @@ carry(Map, Other, Way) ->
             end,
             [{Map, Other}, {Other, Map}]
         ),
-        lists:sort(holt_crdt:to_list(Map)) =:= lists:sort(holt_crdt:to_list(Other)) andalso
-            holt_cluster:in_sync(Map) andalso holt_cluster:in_sync(Other)
+        holt_cluster:in_sync(Map) andalso holt_cluster:in_sync(Other) andalso
+            lists:sort(holt_crdt:to_list(Map)) =:= lists:sort(holt_crdt:to_list(Other))
     end, 60000).
 
 take_all(From, To) ->
