@@ -77,6 +77,10 @@ effect(Effect, Copy) ->
 
 note_full_row({emit, {failed, {backlog_too_large, _, _}}}) ->
     put(full_ms, holt_sim:now());
+%% A cast that exceeds the row by itself fails its alarm at every attempt, which is logged.
+note_full_row({emit, {alarm_paused, Key, At, {backlog_too_large, Bytes, Max}, _}}) ->
+    LargeBytes = holt_sim:setting(large_bytes),
+    put({never_fits, Key, At}, Bytes >= LargeBytes andalso LargeBytes > Max);
 note_full_row(_Other) ->
     ok.
 
@@ -137,7 +141,12 @@ unfinished() ->
         [blank_row || #{marks := #{blank := true}} <- Rows] ++
         [expiry || ExpireMs =/= infinity, Rows =/= []] ++
         [task || Row <- Rows, map_size(holt_sim_tasks:in_row(Row)) > 0] ++
-        [alarm || Row <- Rows, map_size(holt_sim_states:times(Row)) > 0].
+        [
+            alarm
+         || Row <- Rows,
+            {Key, At} <- maps:to_list(holt_sim_states:times(Row)),
+            get({never_fits, Key, At}) =/= true
+        ].
 
 %% Casts may fail for good at the hard limit of a row, which is logged.
 is_full() ->
