@@ -665,15 +665,18 @@ full_disk_is_an_outage(Config) ->
         ok = file:delete(Filler),
         1 = holt_entity:call(?E, a, {add, n}, ?RETRY),
         Fill(),
-        Call = async(a, {add, n}, ?RETRY),
-        ok = holt_entity:cast(?E, b, {add, n}),
+        %% A write that met the filling, or an emptied log, may leave room for a small change.
+        Large = crypto:strong_rand_bytes(300000),
+        Call = async(a, {add, Large}, ?RETRY),
+        ok = holt_entity:cast(?E, b, {add, Large}),
         await_problem("is full"),
         ?assertEqual({ok, #{n => 1}}, holt_entity:peek(?E, a)),
         ?assertEqual(disk_full, reason(?S:backup(Path, #{to => To}))),
         ?assertEqual([], filelib:wildcard(To ++ "*")),
         ok = file:delete(Filler),
-        ?assertEqual([2], results([Call])),
-        await_equal({ok, #{n => 1}}, fun() -> holt_entity:peek(?E, b) end)
+        ?assertEqual([1], results([Call])),
+        ?assertEqual({ok, #{n => 1, Large => 1}}, holt_entity:peek(?E, a)),
+        await_equal({ok, #{Large => 1}}, fun() -> holt_entity:peek(?E, b) end)
     end).
 
 node_with_another_file_is_refused(Config) ->
