@@ -31,6 +31,7 @@ all() ->
         casts_outlast_a_pause_of_all_writes,
         casts_outlast_a_failing_audit,
         row_that_cannot_be_loaded_is_no_outage,
+        requests_pause_behind_a_failing_expiry,
         casts_outlast_a_pause_of_a_custom_store,
         custom_store_gets_no_row_of_holt,
         other_saves_show_that_an_id_is_refused,
@@ -210,6 +211,24 @@ row_that_cannot_be_loaded_is_no_outage(Config) ->
     ?assertNot(holt_store_status:is_in_outage(holt_ct_writer:store())),
     {ok, _} = sql(Config, <<"DROP TRIGGER refusal ON holt_store">>),
     ?assertEqual(#{n => 2}, call(tenant, get)).
+
+%% Each of the three requests has time for about ten attempts, if it pauses between them.
+requests_pause_behind_a_failing_expiry(Config) ->
+    start(#{expire_ms => 1000, poll_ms => 60000}),
+    refuse("BEFORE DELETE ON holt_store FOR EACH ROW", "23503", Config),
+    [1 = call(Id, {add, n}) || Id <- [called, cast]],
+    [ok = holt_entity:stop(?E, Id) || Id <- [called, cast]],
+    await_equal([error, error], fun() -> [holt_entity:peek(?E, Id) || Id <- [called, cast]] end),
+    1 = erlang:trace_pattern({holt_entity_state, open, 2}, true, [call_count]),
+    cast(cast, good(1)),
+    Retry = async(called, {add, m}, ?RETRY),
+    ?assertEqual([{failed, timeout}], results([async(called, get, 2000)])),
+    {call_count, Loads} = erlang:trace_info({holt_entity_state, open, 2}, call_count),
+    1 = erlang:trace_pattern({holt_entity_state, open, 2}, false, [call_count]),
+    ?assertMatch(Few when Few < 60, Loads),
+    {ok, _} = sql(Config, <<"DROP TRIGGER refusal ON holt_store">>),
+    ?assertEqual([1], results([Retry])),
+    ?assertEqual(1, received(ran)).
 
 nodes_that_only_call_are_refused_too(Config) ->
     Type = holt_entity:child_spec(?E, #{store => holt_ct_postgres:store(#{}), settle_ms => 1}),

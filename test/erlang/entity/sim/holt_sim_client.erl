@@ -12,6 +12,8 @@
 
 -define(CALL_MS, 5000).
 -define(NEVER_MS, (1 bsl 32)).
+%% More than the messages of one entity could cause, if each of them stopped it.
+-define(RESENDS_MAX, 200).
 
 -record(call, {
     node,
@@ -21,6 +23,8 @@
     deadline,
     history = holt_entity_retry:new(),
     pause_ms = 4,
+    %% The attempts that have followed another without a pause.
+    resends = 0,
     sent_ms,
     has_seen_life = false
 }).
@@ -223,8 +227,12 @@ judge(Failure, Copy, #call{request = Request, history = Before, then = Then} = S
         {done, Result} -> Then(Result);
         {pause, History} -> pause(Call#call{history = History});
         {not_started, History} -> pause(Call#call{history = History});
-        {_AtOnce, History} -> attempt(Call#call{history = History})
+        {_AtOnce, History} -> resend(Failure, Call#call{history = History})
     end.
+
+resend(Failure, #call{resends = Count} = Call) ->
+    ?ENSURE(Count < ?RESENDS_MAX, {resent_without_pause, Failure}),
+    attempt(Call#call{resends = Count + 1}).
 
 %% Half of the kills end the courier, as one for the heap limit does.  The messages get no mark, so
 %% the rules still expect each of them once.
@@ -241,7 +249,7 @@ is_unsure(#call{history = History}) ->
     holt_entity_retry:is_unsure(History).
 
 pause(#call{node = Node, pause_ms = Ms, history = History, then = Then} = Call) ->
-    Again = fun() -> attempt(Call#call{pause_ms = min(2 * Ms, 2000)}) end,
+    Again = fun() -> attempt(Call#call{pause_ms = min(2 * Ms, 2000), resends = 0}) end,
     case (Call#call.request)#request.origin =:= cast andalso holt_entity_retry:give_up(History) of
         {exit, overloaded} -> Then(no_room);
         _ -> at(between(Ms div 2, Ms), Node, Again)
