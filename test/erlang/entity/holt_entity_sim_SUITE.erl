@@ -16,10 +16,10 @@ no_seed_breaks_a_rule(_Config) ->
     ?assertEqual(ok, holt_sim:search(list_to_integer(os:getenv("SEED", "1")), runs())).
 
 %% A repeat that changes nothing meets a full queue, a repeat comes late to a row without a state,
-%% an alarm fails in a full row, a named one sends a cast that no row can hold, and casts find
-%% their entities expired while the store takes no write.
+%% an alarm fails in a full row, and a named one sends a cast that no row can hold.  While the store
+%% takes no write, casts find their entities expired, or wait behind a first write.
 rare_seeds_break_no_rule(_Config) ->
-    Seeds = [1799253163, 1799255992, 1799278788, 1799552495, 1799554658],
+    Seeds = [1799253163, 1799255992, 1799278788, 1799552495, 1799554658, 1799553947],
     [?assertMatch({ok, _}, holt_sim:run(Seed)) || Seed <- Seeds].
 
 a_seed_replays(_Config) ->
