@@ -17,9 +17,10 @@ no_seed_breaks_a_rule(_Config) ->
 
 %% A repeat that changes nothing meets a full queue, a repeat comes late to a row without a state,
 %% an alarm fails in a full row, and a named one sends a cast that no row can hold.  While the store
-%% takes no write, casts find their entities expired, or wait behind a first write.
+%% takes no write, casts find their entities expired, or wait behind a first write.  A slow store
+%% gives a deleted entity no token for its last casts.
 rare_seeds_break_no_rule(_Config) ->
-    Seeds = [1799253163, 1799255992, 1799278788, 1799552495, 1799554658, 1799553947],
+    Seeds = [1799253163, 1799255992, 1799278788, 1799552495, 1799554658, 1799553947, 1799564874],
     [?assertMatch({ok, _}, holt_sim:run(Seed)) || Seed <- Seeds].
 
 a_seed_replays(_Config) ->

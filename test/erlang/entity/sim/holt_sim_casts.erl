@@ -134,7 +134,7 @@ leaves(Id, IsTooLarge, Copy) ->
     end.
 
 may_be_unable_to_store(Copy) ->
-    get({store_failed, Copy}) =:= true orelse
+    get({store_failed, Copy}) =:= true orelse get({load_expired, Copy}) =:= true orelse
         map_get(row_bytes_max, holt_sim:setting(config)) < ?LARGE_BYTES.
 
 %% A parcel may also have the casts of a row that the copy has loaded.
@@ -180,6 +180,9 @@ event({request, #request{operation = {stream, {_Stream, Proof, _, _}}}}, Copy) -
     put({is_returned, Copy, Proof}, true);
 event({request, #request{operation = {skip, {_Stream, Proof, _}}}}, Copy) ->
     put({is_returned, Copy, Proof}, true);
+%% The store has been too slow to give the copy a token.
+event({stored, _, cancelled}, Copy) ->
+    put({load_expired, Copy}, true);
 event(_Other, _Copy) ->
     ok.
 
