@@ -114,14 +114,22 @@ end_timeout(Machine) ->
 %% @doc Follows the start of a stop.  A passivation that drops a timeout is logged.  A failure has
 %% its own line, and the user has asked for the other stops.
 -spec drop_timeout(Reason :: term(), #machine{}) -> #machine{}.
-drop_timeout(_Reason, #machine{timeout = none} = Machine) ->
-    Machine;
 drop_timeout(Reason, Machine) when
     Reason =:= shutdown;
     Reason =:= {shutdown, idle};
     Reason =:= {shutdown, max_active};
     Reason =:= {shutdown, process_redistribution}
 ->
-    holt_entity_effects:add({emit, {timeout_dropped, Reason}}, end_timeout(Machine));
+    case has_timeout(Machine) of
+        true -> holt_entity_effects:add({emit, {timeout_dropped, Reason}}, end_timeout(Machine));
+        false -> Machine
+    end;
 drop_timeout(_Reason, Machine) ->
     end_timeout(Machine).
+
+%% A timeout that has just fired may be on the agenda, behind the stop.
+-spec has_timeout(#machine{}) -> boolean().
+has_timeout(#machine{timeout = none, agenda = Agenda}) ->
+    [] =/= [Request || #request{operation = {info, timeout}} = Request <- Agenda];
+has_timeout(#machine{}) ->
+    true.

@@ -15,13 +15,20 @@ all() ->
 no_seed_breaks_a_rule(_Config) ->
     ?assertEqual(ok, holt_sim:search(list_to_integer(os:getenv("SEED", "1")), runs())).
 
-%% A repeat that changes nothing meets a full queue, a repeat comes late to a row without a state,
-%% an alarm fails in a full row, and a named one sends a cast that no row can hold.  While the store
-%% takes no write, casts find their entities expired, or wait behind a first write.  A slow store
-%% gives a deleted entity no token for its last casts.
 rare_seeds_break_no_rule(_Config) ->
-    Seeds = [1799253163, 1799255992, 1799278788, 1799552495, 1799554658, 1799553947, 1799564874],
-    [?assertMatch({ok, _}, holt_sim:run(Seed)) || Seed <- Seeds].
+    Seeds = [
+        {1799253163, "a repeat that changes nothing meets a full queue"},
+        {1799255992, "a repeat comes late to a row without a state"},
+        {1799278788, "an alarm fails in a full row"},
+        {1799552495, "a named alarm sends a cast that no row can hold"},
+        {1799574359, "such an alarm keeps its row from expiring"},
+        {1799554658, "casts find their entities expired while the store takes no write"},
+        {1799553947, "casts wait behind an entity's first write, which the store refuses"},
+        {1799570614, "a call waits behind a rejected write while tasks run"},
+        {1799564874, "a slow store gives a deleted entity no token for its last casts"},
+        {1799573545, "a timeout fires together with the end of a passivation's wait"}
+    ],
+    [?assertMatch({ok, _}, holt_sim:run(Seed), Story) || {Seed, Story} <- Seeds].
 
 a_seed_replays(_Config) ->
     true = os:unsetenv("HOLT_DEBUG"),

@@ -139,14 +139,16 @@ unfinished() ->
         [{copy, Copy} || Copy <- holt_sim_entity:unfinished()] ++
         [outbox || #{outbox := Outbox} <- Rows, not holt_stored_casts:is_empty(Outbox)] ++
         [blank_row || #{marks := #{blank := true}} <- Rows] ++
-        [expiry || ExpireMs =/= infinity, Rows =/= []] ++
+        [expiry || ExpireMs =/= infinity, Row <- Rows, lasting_alarms(Row) =:= []] ++
         [task || Row <- Rows, map_size(holt_sim_tasks:in_row(Row)) > 0] ++
-        [
-            alarm
-         || Row <- Rows,
-            {Key, At} <- maps:to_list(holt_sim_states:times(Row)),
-            get({never_fits, Key, At}) =/= true
-        ].
+        [alarm || Row <- Rows, alarms(Row) -- lasting_alarms(Row) =/= []].
+
+alarms(Row) ->
+    maps:to_list(holt_sim_states:times(Row)).
+
+%% These also keep their row from expiring.
+lasting_alarms(Row) ->
+    [{Key, At} || {Key, At} <- alarms(Row), get({never_fits, Key, At}) =:= true].
 
 %% Casts may fail for good at the hard limit of a row, which is logged.
 is_full() ->
