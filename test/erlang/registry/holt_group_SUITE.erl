@@ -440,11 +440,11 @@ monitored(Module, Scope) ->
      || _ <- [1, 2, 3, 4]
     ],
     ok = Module:demonitor(Scope, OfRoom),
-    false = Module:demonitor(Scope, OfRoom),
     ok = Module:join(Scope, room, P2),
     ok = Module:demonitor(Scope, OfAll),
     ok = Module:demonitor(Scope, OfNobody),
-    false = Module:demonitor(Scope, make_ref()),
+    %% Since OTP 29, pg returns `ok' for a monitor that it does not have.
+    [false = Module:demonitor(Scope, Ref) || Module =/= pg, Ref <- [OfRoom, make_ref()]],
     ok = stop([P1, P2]),
     Groups = maps:map(fun(_, List) -> Number(List) end, All),
     {Number(InRoom), Groups, Told, OfGroup, mailbox()}.
