@@ -101,6 +101,9 @@ effect({store, #job{number = Number, operation = Operation}, Releases} = Effect,
     Operation =:= delete andalso put({streams, Copy}, #{}),
     note_challenges(Effect, Copy),
     [release(Release, Number, Copy) || Release <- Releases];
+%% The copy has removed its row, and another has written it since.
+effect({emit, {failed, fenced}}, Copy) ->
+    put({got_no_token, Copy}, true);
 effect({emit, casts_not_stored}, Copy) ->
     put({too_large, Copy}, map_get(row_bytes_max, holt_sim:setting(config)) < 16000000);
 effect({cast, Casts}, Copy) ->
@@ -134,7 +137,7 @@ leaves(Id, IsTooLarge, Copy) ->
     end.
 
 may_be_unable_to_store(Copy) ->
-    get({store_failed, Copy}) =:= true orelse get({load_expired, Copy}) =:= true orelse
+    get({store_failed, Copy}) =:= true orelse get({got_no_token, Copy}) =:= true orelse
         map_get(row_bytes_max, holt_sim:setting(config)) < ?LARGE_BYTES.
 
 %% A parcel may also have the casts of a row that the copy has loaded.
@@ -182,7 +185,7 @@ event({request, #request{operation = {skip, {_Stream, Proof, _}}}}, Copy) ->
     put({is_returned, Copy, Proof}, true);
 %% The store has been too slow to give the copy a token.
 event({stored, _, cancelled}, Copy) ->
-    put({load_expired, Copy}, true);
+    put({got_no_token, Copy}, true);
 event(_Other, _Copy) ->
     ok.
 
