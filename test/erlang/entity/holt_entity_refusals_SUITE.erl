@@ -90,8 +90,8 @@ failing_start_is_repeated_seldom(_Config) ->
     [First, _, _, _, Fifth] = [receive {started, Ms} -> Ms end || _ <- lists:seq(1, 5)],
     ?assert(Fifth - First >= 2000, Fifth - First),
     set_fault(none),
-    %% A call that reaches the fifth process shares its failure.
-    await_equal(undefined, fun() -> holt_entity:whereis(?MODULE, a) end),
+    %% A call would share the failure of the fifth start until the courier has reported that.
+    await_equal({ok, [1]}, fun() -> holt_entity:peek(?MODULE, a) end),
     ?assertEqual([1], call(a, get)).
 
 casts_are_dropped_together_after_a_minute(_Config) ->
