@@ -6,8 +6,9 @@
 
 -compile([export_all, nowarn_export_all]).
 
+%% A seed takes about 50 ms of CPU time, and other suites may run meanwhile.
 suite() ->
-    [{timetrap, {minutes, 5 + runs() div 2000}}].
+    [{timetrap, {minutes, 10 + runs() div 1000}}].
 
 all() ->
     [no_seed_breaks_a_rule, rare_seeds_break_no_rule, a_seed_replays].
