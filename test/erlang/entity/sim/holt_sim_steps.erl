@@ -18,7 +18,12 @@ taken(Copy, Event) ->
     {value, {_, At}, Others} = lists:keytake(Event, 1, get({posted, Copy})),
     put({posted, Copy}, Others),
     put({last_posted_at, Copy}, At),
-    [put({casts_taken_at, Copy}, holt_sim:id()) || is_batch(Event)].
+    is_batch(Event) andalso took_batch(Copy).
+
+%% A turn that waits for room takes stored casts, and a due alarm goes ahead of each batch.
+took_batch(Copy) ->
+    put({casts_taken_at, Copy}, holt_sim:id()),
+    put({alarms_in_a_row, Copy}, []).
 
 is_batch({request, #request{operation = {Kind, _}}}) -> Kind =:= casts orelse Kind =:= stream;
 is_batch(Event) -> Event =:= turn orelse Event =:= granted.
