@@ -53,6 +53,12 @@ judge({error, {store_error, {rolled_back, _}} = Why}, Operation, none, History) 
     Operation =:= wake; element(1, Operation) =:= audit
 ->
     {done, give_up(note(Why, History))};
+%% So has a courier, which would otherwise send again at once to find the cast that is the cause.
+judge({error, Why}, {stream, _}, none, History) ->
+    case holt_store_error:original(Why) of
+        Why -> failed(Why, none, History);
+        _OfNoCast -> {done, give_up(note_attempt(Why, History))}
+    end;
 %% The entity's next copy pauses an alarm whose change the store has rejected.
 judge({error, Why}, wake, none, #history{failure = Last} = History) ->
     case holt_store_error:is_rejection(Why) andalso not holt_store_error:is_rejection(Last) of

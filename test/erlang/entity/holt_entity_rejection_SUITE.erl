@@ -32,6 +32,7 @@ all() ->
         casts_outlast_a_failing_audit,
         row_that_cannot_be_loaded_is_no_outage,
         requests_pause_behind_a_failing_expiry,
+        stored_cast_to_itself_waits_for_the_store,
         casts_outlast_a_pause_of_a_custom_store,
         custom_store_gets_no_row_of_holt,
         other_saves_show_that_an_id_is_refused,
@@ -229,6 +230,26 @@ requests_pause_behind_a_failing_expiry(Config) ->
     {ok, _} = sql(Config, <<"DROP TRIGGER refusal ON holt_store">>),
     ?assertEqual([1], results([Retry])),
     ?assertEqual(1, received(ran)).
+
+%% The cast's first attempt ends only once the table refuses all changes.
+stored_cast_to_itself_waits_for_the_store(Config) ->
+    start(#{}),
+    {Test, Change} = {self(), good(1)},
+    Cast = fun(State) ->
+        Test ! {running, self()},
+        ets:insert_new(?MODULE, {has_run}) andalso receive go_on -> true end,
+        Change(State)
+    end,
+    ?MODULE = ets:new(?MODULE, [public, named_table]),
+    ok = call(a, fun(_From, _State) -> cast(a, Cast), {reply, ok, #{sent => 1}} end),
+    Entity = received(running),
+    Trigger = "AFTER UPDATE ON holt_store FOR EACH ROW WHEN (OLD.data <> NEW.data)",
+    refuse(Trigger, "P0001", Config),
+    Entity ! go_on,
+    await_equal([store_down], fun problems/0),
+    ?assertMatch(Few when Few < 10, length(runs())),
+    {ok, _} = sql(Config, <<"DROP TRIGGER refusal ON holt_store">>),
+    await_equal({ok, #{sent => 1, log => [1]}}, fun() -> holt_entity:peek(?E, a) end).
 
 nodes_that_only_call_are_refused_too(Config) ->
     Type = holt_entity:child_spec(?E, #{store => holt_ct_postgres:store(#{}), settle_ms => 1}),

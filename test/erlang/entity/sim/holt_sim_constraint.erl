@@ -8,7 +8,7 @@
 -module(holt_sim_constraint).
 
 -export([reason/0, draw/0, made/3, rejects/1, failed/2, ends_retries/2]).
--export([pause_writes/0, unless_paused/2, acknowledged/1]).
+-export([pause_writes/0, unless_paused/2, acknowledged/1, delivered/1]).
 
 -import(holt_sim, [setting/1]).
 
@@ -80,3 +80,9 @@ acknowledged({rejected, Source, Why}) ->
     ?ENSURE(Why =/= {store_error, ?PAUSED}, {blamed_for_pause, Source});
 acknowledged(_Result) ->
     ok.
+
+%% Nor does a courier look for the cause among its casts, which it would do without a pause.
+delivered({exit, {outcome_unknown, Why}}) ->
+    delivered({exit, Why});
+delivered(Result) ->
+    ?ENSURE(Result =/= {exit, {store_error, ?PAUSED}}, {blamed_for_pause, courier}).

@@ -104,6 +104,8 @@ execute(_Other, _Id, _Process) ->
 
 request(Id, Request, #process{node = Node, receiver = Entity}) ->
     holt_sim_client:call(Node, Entity, Request, fun(Result) ->
+        element(1, Request#request.operation) =:= stream andalso
+            holt_sim_constraint:delivered(Result),
         step(Id, {result, result(Result)}, get({courier, Id}))
     end).
 
