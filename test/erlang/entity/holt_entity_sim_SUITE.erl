@@ -29,7 +29,9 @@ rare_seeds_break_no_rule(_Config) ->
         {1799564874, "a slow store gives a deleted entity no token for its last casts"},
         {1799621830, "another copy has taken the row that those casts need"},
         {1799638904, "an alarm keeps coming due while its entity waits for room"},
-        {1799573545, "a timeout fires together with the end of a passivation's wait"}
+        {1799573545, "a timeout fires together with the end of a passivation's wait"},
+        {1799646624, "a stored cast to its own sender meets a pause of all writes"},
+        {1799646411, "a node without the database has an entity when its peers thaw"}
     ],
     [?assertMatch({ok, _}, holt_sim:run(Seed), Story) || {Seed, Story} <- Seeds].
 

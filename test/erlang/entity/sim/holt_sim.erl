@@ -651,7 +651,9 @@ freeze(Node) ->
 
 thaw(Node) ->
     trace("node ~p thaws", [Node]),
-    [at(0, Node, Fun) || Fun <- lists:reverse(erase({frozen, Node}))].
+    [at(0, Node, Fun) || Fun <- lists:reverse(erase({frozen, Node}))],
+    is_alive(Node) andalso holt_sim_monitor:is_able(Node) andalso
+        holt_sim_monitor:relieve_peers(Node).
 
 %%--------------------------------------------------------------------
 %% Helpers

@@ -9,6 +9,8 @@
 
 -include("holt_sim.hrl").
 
+-define(STRANDED_MAX, 50).
+
 new_message() ->
     message(with_steps(between(0, setting(steps)), script(between(0, setting(depth))))).
 
@@ -120,10 +122,14 @@ run(#run{arguments = [timeout]} = Run, Copy) ->
 run(#run{arguments = [{Id, _Padding}]} = Run, Copy) ->
     handle(Id, Run, Copy).
 
-%% Each such cast activates an entity, whose `terminate/2' may cast again, so they have to end.
+%% Each such cast activates an entity, whose `terminate/2' may cast again, so they have to end.  One
+%% that a constraint rejects stops its receiver at each attempt, so their number has a limit too.
 stranded(#run{callback = Callback}, Copy) when ?STORES_NOTHING(Callback) ->
-    MayCast = setting(strands) andalso holt_sim:now() < setting(faults_ms) andalso chance(25),
+    Earlier = holt_sim:fetch(stranded, 0),
+    IsOver = holt_sim:now() >= setting(faults_ms) orelse Earlier >= ?STRANDED_MAX,
+    MayCast = setting(strands) andalso not IsOver andalso chance(25),
     Casts = [{between(1, setting(entities)), message(script(0))} || MayCast],
+    put(stranded, Earlier + length(Casts)),
     holt_sim_casts:stranded([Id || {_, {Id, _}} <- Casts], Callback, Copy),
     lists:foldl(fun add_cast/2, #{}, Casts);
 stranded(_Handler, _Copy) ->

@@ -3,7 +3,7 @@
 %% has lost the database gives up its entities and alarms.
 -module(holt_sim_monitor).
 
--export([start/1, observed/2, is_able/1]).
+-export([start/1, relieve_peers/1, observed/2, is_able/1]).
 
 -import(holt_sim, [at/3, between/2]).
 
@@ -12,12 +12,16 @@
 %% An entity that has not stopped by then is killed.
 -define(EVICT_MS, 10000).
 
-%% A node without the database takes entities while it is the last, and gives them up to a new one.
 start(Node) ->
     put({health, Node}, holt_store_health:new(holt_sim:now())),
-    Unable = [Peer || Peer <- holt_sim:nodes(), not is_able(Peer), holt_sim_entity:on(Peer) =/= []],
-    [evict(Peer) || holt_sim_sql:outage(Node) =:= none, Peer <- Unable],
+    relieve_peers(Node),
     step(Node, timeout).
+
+%% A node without the database takes entities while it is the last.  As in holt_entity_hosting, it
+%% gives them up to one that is new or has been silent.
+relieve_peers(Node) ->
+    Unable = [Peer || Peer <- holt_sim:nodes(), not is_able(Peer), holt_sim_entity:on(Peer) =/= []],
+    [evict(Peer) || holt_sim_sql:outage(Node) =:= none, Peer <- Unable, Peer =/= Node].
 
 %% The map has no monitor.
 is_able(Node) ->
