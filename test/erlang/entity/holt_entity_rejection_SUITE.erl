@@ -233,21 +233,21 @@ requests_pause_behind_a_failing_expiry(Config) ->
 
 %% The cast's first attempt ends only once the table refuses all changes.
 stored_cast_to_itself_waits_for_the_store(Config) ->
-    start(#{}),
+    start(#{poll_ms => 200}),
     {Test, Change} = {self(), good(1)},
     Cast = fun(State) ->
-        Test ! {running, self()},
+        Test ! {running, {self(), erlang:monotonic_time(millisecond)}},
         ets:insert_new(?MODULE, {has_run}) andalso receive go_on -> true end,
         Change(State)
     end,
     ?MODULE = ets:new(?MODULE, [public, named_table]),
     ok = call(a, fun(_From, _State) -> cast(a, Cast), {reply, ok, #{sent => 1}} end),
-    Entity = received(running),
+    {Entity, _} = received(running),
     Trigger = "AFTER UPDATE ON holt_store FOR EACH ROW WHEN (OLD.data <> NEW.data)",
     refuse(Trigger, "P0001", Config),
     Entity ! go_on,
-    await_equal([store_down], fun problems/0),
-    ?assertMatch(Few when Few < 10, length(runs())),
+    [{_, First}, _, _, {_, Last}] = [received(running) || _ <- lists:seq(1, 4)],
+    ?assertMatch(Ms when Ms >= 200, Last - First),
     {ok, _} = sql(Config, <<"DROP TRIGGER refusal ON holt_store">>),
     await_equal({ok, #{sent => 1, log => [1]}}, fun() -> holt_entity:peek(?E, a) end).
 
