@@ -146,9 +146,18 @@ monitor_keeps_no_garbage(_Config) ->
     Before = processes(),
     {_, [_ | _]} = holt_group:monitor(rooms, room),
     holt_ct:wait_until(fun() ->
-        Bytes = [Size || Pid <- processes() -- Before, {_, Size} <- [process_info(Pid, memory)]],
-        lists:sum(Bytes) < 500 * 100 orelse Bytes
+        Bytes = [used_bytes(Pid) || Pid <- processes() -- Before],
+        lists:sum(Bytes) < 500 * 40 orelse Bytes
     end).
+
+%% The room that a collection leaves for the same data depends on the collections before it.
+used_bytes(Pid) ->
+    lists:sum([
+        Words * erlang:system_info(wordsize)
+     || {_, Info} <- [process_info(Pid, garbage_collection_info)],
+        {Part, Words} <- Info,
+        lists:member(Part, [heap_size, old_heap_size, mbuf_size])
+    ]).
 
 unread_subscriptions_cost_nothing(_Config) ->
     _ = start(0),
