@@ -27,6 +27,7 @@ groups() ->
     [
         {shared, [], [
             erl_call_is_left_alone,
+            erl_call_that_has_gone_is_not_greeted,
             application_stops_and_starts,
             instance_ends_and_begins_again,
             replica_is_killed,
@@ -83,6 +84,29 @@ erl_call_is_left_alone(Config) ->
             Slow = ["-sname", Name, "-c", ?COOKIE, "-a", "timer sleep [2500]"],
             ?assertEqual({0, "ok"}, holt_daemon:command(ErlCall, Slow))
     end.
+
+%% The greeting would reach the next one, which has the same name.
+erl_call_that_has_gone_is_not_greeted(Config) ->
+    {Reg, [A | _]} = start_everywhere(Config),
+    Replica = holt_replica:process_name(Reg),
+    ok = holt_ct:call(A, sys, suspend, [Replica]),
+    Args = ["-sname", peer_name(A), "-c", ?COOKIE, "-a", "erlang node []"],
+    {0, _} = holt_daemon:command(os:find_executable("erl_call"), Args),
+    holt_ct:await_equal([], fun() -> holt_ct:call(A, erlang, nodes, [hidden]) end),
+    Strangers = fun() -> greeted_on_resume(whereis(Replica)) -- [node() | nodes()] end,
+    ?assertEqual([], holt_ct:call(A, Strangers)).
+
+greeted_on_resume(Replica) ->
+    1 = erlang:trace_pattern({holt_links, meet, 2}, true, []),
+    1 = erlang:trace(Replica, true, [call]),
+    ok = sys:resume(Replica),
+    _ = sys:get_state(Replica),
+    1 = erlang:trace(Replica, false, [call]),
+    1 = erlang:trace_pattern({holt_links, meet, 2}, false, []),
+    Ref = erlang:trace_delivered(Replica),
+    receive {trace_delivered, Replica, Ref} -> ok end,
+    {messages, Messages} = process_info(self(), messages),
+    lists:usort([Node || {trace, _, call, {holt_links, meet, [{_, Node}, _]}} <- Messages]).
 
 application_stops_and_starts(Config) ->
     {Reg, [A, B]} = start_everywhere(Config),
