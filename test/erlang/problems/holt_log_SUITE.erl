@@ -42,9 +42,11 @@ second_bug_is_logged_and_the_first_is_counted(_Config) ->
     Crash(other_place, fun(_, _) -> error({first, 0}) end),
     wait_until(fun() -> lines("other_class") =/= [] andalso lines("other_place") =/= [] end),
     ?assert(length(lines("it crashed")) < Count),
-    %% The period ends.
+    %% The period ends.  After a slow sweep, the next one can be 10 s away.
     true = ets:update_element(holt_log, {?E, states}, {2, holt_deadline:now_ms() - 60000}),
-    await_equal(Count + 2, fun() -> length(lines("it crashed")) + suppressed() end).
+    Reported = fun() -> length(lines("it crashed")) + suppressed() end,
+    holt_ct:wait_until(fun() -> Reported() >= Count + 2 end, 30000),
+    ?assertEqual(Count + 2, Reported()).
 
 suppressed() ->
     Pattern = "suppressed (\\d+) further messages about states",
